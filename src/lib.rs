@@ -1,16 +1,11 @@
 //! The modules of the `picket` binary. They connect the other crates, with one module for each role
 //! and each command.
 
-pub mod bench;
 pub mod commands;
 pub mod config_file;
 pub mod counted;
-pub mod demo;
-pub mod eval;
-pub mod failpoint;
 pub mod hands;
-pub mod history;
-pub mod judge;
+pub mod lab;
 pub mod local_mesh;
 pub mod log_limit;
 pub mod metrics_endpoint;
@@ -19,11 +14,11 @@ pub mod observer_reader;
 pub mod outer_lock;
 pub mod pages;
 pub mod parts;
+pub mod programs;
 pub mod prometheus;
 pub mod roles;
-pub mod score_table;
 pub mod side_files;
-pub mod sim;
+pub mod startup;
 pub mod team_library;
 pub mod unattributed;
 pub mod up;

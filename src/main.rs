@@ -5,11 +5,11 @@ use clap::{Parser, Subcommand};
 use picket::commands::{
     act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, openapi, phase, pki, policy, replay, shadow,
 };
-use picket::log_limit::LogLimit;
+use picket::lab::{self, LabCommand};
+use picket::local_mesh::OPERATOR;
 use picket::roles::gateway::GatewayOptions;
-use picket::roles::simulator::SimulatorOptions;
-use picket::wiring::Wiring;
-use picket::{bench, demo, eval, local_mesh, metrics_endpoint, roles, sim, up};
+use picket::startup::{self, GlobalOptions, LOG_LEVEL};
+use picket::{roles, up};
 use picket_core::ids::AgentKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -22,15 +22,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[derive(Parser)]
 #[command(version, max_term_width = 110)]
 struct Cli {
-    /// Configuration file. Default: that of the newest `picket demo` or `picket up`.
-    #[arg(long, global = true, env = "PICKET_CONFIG", value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Log more; twice for everything.
-    #[arg(short, global = true, action = clap::ArgAction::Count)]
-    verbose: u8,
-    /// Serve Prometheus metrics of this process at http://ADDR/metrics, without authentication.
-    #[arg(long, global = true, env = "PICKET_METRICS_LISTEN", value_name = "ADDR")]
-    metrics_listen: Option<std::net::SocketAddr>,
+    #[command(flatten)]
+    options: GlobalOptions,
     #[command(subcommand)]
     command: Command,
 }
@@ -75,7 +68,7 @@ enum Command {
     /// Role: serve the web page.
     Dashboard {
         /// User in whose name the buttons act.
-        #[arg(long, default_value = demo::OPERATOR)]
+        #[arg(long, default_value = OPERATOR)]
         person: String,
     },
     /// Role: run the telemetry bus of a mesh on this machine.
@@ -89,10 +82,6 @@ enum Command {
     },
     /// Show what is wrong in the cluster of your kubectl context, in the terminal and on a page.
     Up(up::UpOptions),
-    /// Run all roles on simulated clusters.
-    Demo(demo::DemoOptions),
-    #[command(hide = true)]
-    Simulator(SimulatorOptions),
     /// Check a configuration, or print its schema.
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -140,15 +129,8 @@ enum Command {
     Kb(kb::KbCommand),
     /// Send recorded telemetry to agents that only observe.
     Replay(replay::ReplayOptions),
-    /// Measure accuracy.
-    #[command(subcommand)]
-    Eval(eval::EvalCommand),
-    /// Measure speed.
-    #[command(subcommand)]
-    Bench(bench::BenchCommand),
-    /// Test the coordinator and the mesh in a deterministic simulation.
-    #[command(subcommand)]
-    Sim(sim::SimCommand),
+    #[command(flatten)]
+    Lab(LabCommand),
 }
 
 impl Command {
@@ -178,46 +160,22 @@ impl Command {
 }
 
 fn main() -> ExitCode {
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    if lab::is_help(&arguments) {
+        eprintln!("picket: {:#}", lab::start());
+        return ExitCode::FAILURE;
+    }
     let cli = Cli::parse();
     if cli.command.only_answers() {
         // `picket incident ls | head -1` ends as every other program does.
         sigpipe::reset();
     }
-    init_logs(cli.verbose, matches!(cli.command, Command::Sim(_)));
-    // One provider for the whole process; a second call would only say that there is one.
-    _ = rustls::crypto::ring::default_provider().install_default();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            eprintln!("picket: no async runtime: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
-    match runtime.block_on(run(cli)) {
-        Ok(code) => code,
-        Err(error) => {
-            eprintln!("picket: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    startup::run(&cli.options, LOG_LEVEL, run(cli.command, &cli.options))
 }
 
-/// What simulated nodes log of the trouble that they are put through says nothing of this machine.
-fn init_logs(verbose: u8, simulates: bool) {
-    // The client of Kubernetes also logs each failed request that its caller handles.
-    let plain = if simulates { "off" } else { "warn,picket=info,kube_client=off" };
-    let level = [plain, "info,picket=debug", "debug"][usize::from(verbose.min(2))];
-    let filter = tracing_subscriber::EnvFilter::try_from_env("PICKET_LOG").unwrap_or_else(|_| level.into());
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(LogLimit::new(std::io::stderr)).init();
-}
-
-async fn run(cli: Cli) -> anyhow::Result<ExitCode> {
-    let file = cli.config.unwrap_or_else(local_mesh::current);
-    if let Some(listen) = cli.metrics_listen {
-        metrics_endpoint::serve(listen).await?;
-    }
-    let wiring = || Wiring::load(&file).context("give --config FILE, or start `picket demo` first");
-    match cli.command {
+async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCode> {
+    let wiring = || options.wiring();
+    match command {
         Command::Gateway(options) => roles::gateway::run(&wiring()?, &options).await?,
         Command::Observer { cluster } => roles::observer::run(&wiring()?, &cluster).await?,
         Command::Agent { kind, replay } => {
@@ -229,8 +187,6 @@ async fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Dashboard { person } => roles::dashboard::run(&wiring()?, &person).await?,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,
         Command::Up(options) => up::run(&options).await?,
-        Command::Demo(options) => _ = demo::run(&options, false).await?,
-        Command::Simulator(options) => roles::simulator::run(&wiring()?, &options, &file).await?,
         Command::Config(command) => return config::run(&command),
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Phase(command) => phase::run(&wiring()?, &command).await?,
@@ -249,9 +205,7 @@ async fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Audit(command) => audit::run(&wiring()?, &command).await?,
         Command::Kb(command) => kb::run(wiring, &command).await?,
         Command::Replay(options) => replay::run(&options).await?,
-        Command::Eval(command) => eval::run(&command).await?,
-        Command::Bench(command) => bench::run(wiring, &command).await?,
-        Command::Sim(command) => return tokio::task::block_in_place(|| sim::run(&command)),
+        Command::Lab(_) => return Err(lab::start()),
     }
     Ok(ExitCode::SUCCESS)
 }

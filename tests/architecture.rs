@@ -123,7 +123,8 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
 fn crates_depend_only_on_what_the_architecture_allows() {
     let allowed: BTreeMap<_, BTreeSet<_>> = ALLOWED.iter().map(|(name, list)| (*name, list.iter().copied().collect())).collect();
     for (name, dependencies) in dependencies() {
-        if name == "picket" {
+        // These two programs connect all the others.
+        if name == "picket" || name == "picket-lab" {
             continue;
         }
         let allowed = allowed.get(name.as_str()).unwrap_or_else(|| panic!("{name} is not in the list: decide what it may depend on"));
@@ -131,6 +132,27 @@ fn crates_depend_only_on_what_the_architecture_allows() {
             assert!(allowed.contains(own.as_str()), "{name} may not depend on {own}");
         }
     }
+}
+
+/// The product must not contain code that simulates clusters or injects faults.
+#[test]
+fn the_product_links_nothing_that_only_tests_or_measures() {
+    let folders = ["loadtest", "tests"].map(|name| root().join(name));
+    let packages = metadata()["packages"].as_array().cloned().unwrap_or_default();
+    let text = |package: &serde_json::Value, key: &str| package[key].as_str().unwrap_or_default().to_owned();
+    let is_outside =
+        |package: &&serde_json::Value| folders.iter().any(|folder| Path::new(&text(package, "manifest_path")).starts_with(folder));
+    let outside: BTreeSet<String> = packages.iter().filter(is_outside).map(|package| text(package, "name")).collect();
+    assert!(outside.contains("picket-lab") && outside.contains("picket-loadtest"), "{outside:?}");
+    let dependencies = dependencies();
+    let (mut linked, mut open) = (BTreeSet::new(), vec!["picket".to_owned()]);
+    while let Some(name) = open.pop() {
+        open.extend(dependencies.get(&name).into_iter().flatten().filter(|name| !linked.contains(*name)).cloned());
+        linked.insert(name);
+    }
+    assert!(linked.contains("picket-core"), "{linked:?}");
+    let wrong: Vec<_> = linked.intersection(&outside).collect();
+    assert!(wrong.is_empty(), "`picket` links {wrong:?}");
 }
 
 /// The model only checks the protocol and must not be part of a release.

@@ -23,6 +23,7 @@ pub mod shadow;
 mod silence;
 mod table;
 
+use crate::local_mesh::OPERATOR;
 use crate::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command};
@@ -33,9 +34,11 @@ use picket_core::ports::Coordinator as _;
 /// Environment variable with the name of the person who runs the command.
 const PERSON_VARIABLE: &str = "PICKET_AS";
 
-/// Returns the person who runs the command: the value of `PICKET_AS`, or else the demo's operator.
-pub(crate) fn person() -> Principal {
-    Principal::Human(std::env::var(PERSON_VARIABLE).unwrap_or_else(|_| crate::demo::OPERATOR.to_owned()))
+/// Returns the person who runs the command: the value of `PICKET_AS`, or else the operator of a mesh on this
+/// machine.
+#[must_use]
+pub fn person() -> Principal {
+    Principal::Human(std::env::var(PERSON_VARIABLE).unwrap_or_else(|_| OPERATOR.to_owned()))
 }
 
 /// Returns a coordinator client that uses this person's certificate.
@@ -60,7 +63,11 @@ fn refusal(violations: &[Violation]) -> anyhow::Error {
     anyhow::anyhow!("refused: {}", reasons.join("; "))
 }
 
-pub(crate) fn print_json(value: &impl serde::Serialize) -> anyhow::Result<()> {
+/// Prints a value as JSON.
+///
+/// # Errors
+/// Returns an error if the value has no JSON form.
+pub fn print_json(value: &impl serde::Serialize) -> anyhow::Result<()> {
     println!("{}", serde_json::to_string_pretty(value)?);
     Ok(())
 }

@@ -12,6 +12,8 @@ use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// The person of a mesh on this machine. Commands use this person's certificate unless `PICKET_AS` names another.
+pub const OPERATOR: &str = "operator";
 /// How long a coordinator may take to elect a leader.
 const LEADER_WITHIN: Duration = Duration::from_secs(60);
 

@@ -16,6 +16,7 @@ const END_WITHIN: Duration = Duration::from_secs(5);
 
 struct Part {
     name: String,
+    program: PathBuf,
     args: Vec<String>,
     child: Child,
     restarts: u32,
@@ -25,7 +26,8 @@ struct Part {
 pub struct Supervisor {
     folder: PathBuf,
     clock: (&'static str, String),
-    binary: PathBuf,
+    /// The program that runs the roles.
+    program: PathBuf,
     bus: Option<NatsChild>,
     parts: Vec<Part>,
 }
@@ -36,7 +38,13 @@ impl Supervisor {
     /// # Errors
     /// When this binary cannot be found.
     pub fn new(folder: &Path, clock: (&'static str, String)) -> anyhow::Result<Self> {
-        Ok(Self { folder: folder.to_owned(), clock, binary: std::env::current_exe()?, bus: None, parts: Vec::new() })
+        Ok(Self::with_program(std::env::current_exe()?, folder, clock))
+    }
+
+    /// Same as [`Self::new`], but another program runs the roles.
+    #[must_use]
+    pub fn with_program(program: PathBuf, folder: &Path, clock: (&'static str, String)) -> Self {
+        Self { folder: folder.to_owned(), clock, program, bus: None, parts: Vec::new() }
     }
 
     fn log_file(&self, part: &str) -> PathBuf {
@@ -60,17 +68,25 @@ impl Supervisor {
     /// # Errors
     /// When it cannot be spawned.
     pub fn start(&mut self, name: &str, args: &[&str]) -> anyhow::Result<()> {
+        self.start_program(self.program.clone(), name, args)
+    }
+
+    /// Starts a part that another program runs. It gets the same options as a role.
+    ///
+    /// # Errors
+    /// Returns an error if the program cannot be started.
+    pub fn start_program(&mut self, program: PathBuf, name: &str, args: &[&str]) -> anyhow::Result<()> {
         let args: Vec<String> = args.iter().map(ToString::to_string).collect();
-        let child = self.spawn(name, &args)?;
-        self.parts.push(Part { name: name.to_owned(), args, child, restarts: 0 });
+        let child = self.spawn(&program, name, &args)?;
+        self.parts.push(Part { name: name.to_owned(), program, args, child, restarts: 0 });
         Ok(())
     }
 
-    fn spawn(&self, name: &str, args: &[String]) -> anyhow::Result<Child> {
+    fn spawn(&self, program: &Path, name: &str, args: &[String]) -> anyhow::Result<Child> {
         let path = self.log_file(name);
         let log =
             File::options().create(true).append(true).open(&path).with_context(|| format!("{}: cannot be written", path.display()))?;
-        let child = Command::new(&self.binary)
+        let child = Command::new(program)
             .args(args)
             .arg("--config")
             .arg(self.folder.join("picket.yaml"))
@@ -112,12 +128,12 @@ impl Supervisor {
             let Some(status) = self.parts[index].child.try_wait()? else { continue };
             let part = &mut self.parts[index];
             part.restarts += 1;
-            let (name, args, restarts) = (part.name.clone(), part.args.clone(), part.restarts);
+            let (name, program, args, restarts) = (part.name.clone(), part.program.clone(), part.args.clone(), part.restarts);
             if restarts > RESTARTS_MAX {
                 bail!("{name} ended {restarts} times, last with {status}; {} says why", self.log_file(&name).display());
             }
             tracing::warn!(name, %status, "a part ended; starting it again");
-            self.parts[index].child = self.spawn(&name, &args)?;
+            self.parts[index].child = self.spawn(&program, &name, &args)?;
         }
         Ok(())
     }

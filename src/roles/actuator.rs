@@ -3,7 +3,6 @@
 
 use super::write_access::WithWriteAccess;
 use crate::counted::Counted;
-use crate::failpoint::{self, Failing};
 use crate::hands::Hands;
 use crate::outer_lock;
 use crate::parts;
@@ -11,12 +10,13 @@ use crate::wiring::{Wiring, executor};
 use picket_adapters::journal::FileJournal;
 use picket_adapters::sqlite::SqliteAuditLog;
 use picket_coordinator::pki;
+use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
+use picket_core::ports::{AuditLog, Coordinator, Journal, RemediationExecutor};
 use picket_core::time::Timestamp;
 use picket_gitops::DeliveryWatch;
 use picket_pipeline::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,11 +37,26 @@ pub fn audit_file(cluster: &str) -> String {
     format!("audit-{}.sqlite", picket_core::signal::clean_token(cluster))
 }
 
+/// The ports of a cluster's actuator.
+pub type Ports = ActuatorPorts<Counted<CoordinatorClient>, Hands, SqliteAuditLog, FileJournal>;
+
 /// Runs the actuator until it should exit.
 ///
 /// # Errors
 /// Returns an error if it cannot start.
 pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
+    run_with(wiring, cluster, |ports| ports).await
+}
+
+/// Same as [`run`], but `wrap` can put its own code around the ports.
+///
+/// # Errors
+/// Returns an error if the actuator cannot start.
+pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal>(
+    wiring: &Wiring,
+    cluster: &str,
+    wrap: impl FnOnce(Ports) -> ActuatorPorts<C, X, A, J>,
+) -> anyhow::Result<()> {
     let known = wiring.cluster(cluster)?;
     let timing = &wiring.config.timing;
     let settings = ActuatorSettings {
@@ -53,19 +68,17 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         journal_age_ms: timing.journal_age.ms(),
         journal_entries_max: JOURNAL_ENTRIES_MAX,
     };
-    let folder = std::env::var_os(failpoint::VARIABLE).filter(|_| known.simulated);
-    let fails_at = folder.map(|folder| PathBuf::from(folder).join(cluster));
     let hands = Hands::new(wiring, known)?;
     let clock = wiring.now();
     if let Some(deliveries) = hands.deliveries() {
         tokio::spawn(follow(deliveries, clock.clone()));
     }
-    let ports = ActuatorPorts {
-        coordinator: Failing::new(Counted(wiring.coordinator(&Principal::Actuator(cluster.into()))?), fails_at.clone()),
-        executor: Failing::new(hands, fails_at.clone()),
-        audit: Failing::new(SqliteAuditLog::open(wiring.data("audit")?.join(audit_file(cluster))).await?, fails_at.clone()),
-        journal: Failing::new(FileJournal::open(wiring.data(&format!("actuator-{cluster}"))?)?, fails_at),
-    };
+    let ports = wrap(ActuatorPorts {
+        coordinator: Counted(wiring.coordinator(&Principal::Actuator(cluster.into()))?),
+        executor: hands,
+        audit: SqliteAuditLog::open(wiring.data("audit")?.join(audit_file(cluster))).await?,
+        journal: FileJournal::open(wiring.data(&format!("actuator-{cluster}"))?)?,
+    });
     let mut actuator = Actuator::new(settings, ports, outer_lock::from_config(&wiring.config)?);
     let reporter = WithWriteAccess::new(parts::reporter(wiring, Part::Actuator { cluster: cluster.into() }, None));
     let credentials = executor(known)?;

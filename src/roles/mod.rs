@@ -9,7 +9,6 @@ pub mod dashboard;
 pub mod gateway;
 pub mod observer;
 pub mod pager;
-pub mod simulator;
 pub mod store;
 mod write_access;
 

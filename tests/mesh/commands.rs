@@ -4,7 +4,7 @@ use crate::run::{free_port, picket};
 use picket_core::config::Config;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Output, Stdio};
+use std::process::{Command, Output, Stdio};
 
 fn reference() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/sre-agent-config.yaml")
@@ -116,6 +116,31 @@ fn a_scenario_that_does_not_exist_is_bad_usage_and_the_message_names_those_that_
         assert_eq!(out.status.code(), Some(2));
         assert!(error(&out).contains("chaos") && error(&out).contains("earn"), "{}", error(&out));
     }
+}
+
+#[test]
+fn commands_of_the_lab_are_listed_and_explain_their_options() {
+    let listed = picket().arg("--help").output().unwrap();
+    let listed = String::from_utf8_lossy(&listed.stdout);
+    for command in ["demo", "eval", "bench", "sim"] {
+        assert!(listed.contains(&format!("\n  {command} ")), "{command}: {listed}");
+    }
+    for args in [["demo", "--help"], ["help", "demo"]] {
+        let out = picket().args(args).output().unwrap();
+        let said = String::from_utf8_lossy(&out.stdout);
+        assert!(said.contains("Usage: picket demo") && said.contains("--scenario"), "{args:?}: {said}{}", error(&out));
+    }
+}
+
+#[test]
+fn without_the_program_of_the_lab_its_commands_say_how_to_get_it() {
+    let program = PathBuf::from(picket().get_program());
+    let folder = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
+    let alone = folder.path().join("picket");
+    std::fs::hard_link(program, &alone).unwrap();
+    let out = Command::new(alone).env("PATH", folder.path()).args(["sim", "mesh", "--seeds", "1"]).output().unwrap();
+    assert_eq!(out.status.code(), Some(1));
+    assert!(error(&out).contains("`cargo install --path loadtest/lab` installs it"), "{}", error(&out));
 }
 
 #[test]

@@ -8,7 +8,6 @@ mod coordinator;
 mod demo;
 #[path = "../python/environment.rs"]
 mod environment;
-mod failpoints;
 mod kill_nine;
 mod mixed_versions;
 mod prometheus;

@@ -20,8 +20,17 @@ pub fn alone() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Returns the path of one of Picket's programs. They are in the folder above that of the test programs. Cargo builds only those whose
+/// packages are tested.
+fn program(name: &str) -> PathBuf {
+    let own = std::env::current_exe().unwrap();
+    let program = own.ancestors().nth(2).unwrap().join(name);
+    assert!(program.exists(), "{} is missing; `cargo build --bin {name}` builds it", program.display());
+    program
+}
+
 pub fn picket() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_picket"))
+    Command::new(program("picket"))
 }
 
 /// Returns a free port. It is below 32768, where the ports of outgoing connections begin.
@@ -46,6 +55,8 @@ impl DemoRun {
 
     /// Same as [`Self::start`], with additional environment variables for every process.
     pub fn start_with(scenario: &str, seed: u64, variables: &[(&str, &Path)]) -> Self {
+        // `picket demo` starts this program.
+        program("picket-lab");
         let alone = alone();
         _ = rustls::crypto::ring::default_provider().install_default();
         let folder = tempfile::tempdir().unwrap();

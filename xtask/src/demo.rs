@@ -5,7 +5,7 @@ use crate::{dashboard, model, packages};
 use anyhow::{Context as _, bail};
 use std::process::Command;
 
-/// Installs what is missing, builds the program and runs `picket demo`.
+/// Installs what is missing, builds the programs and runs `picket demo`.
 ///
 /// # Errors
 /// Returns an error if something cannot be installed, downloaded or built, or if the demo fails.
@@ -19,13 +19,13 @@ pub fn run(options: &[String]) -> anyhow::Result<()> {
     if status.success() { Ok(()) } else { bail!("the demo ended with {status}") }
 }
 
-/// Builds the program and returns its path.
+/// Builds `picket` and `picket-lab`, which it starts for the demo, and returns the path of `picket`.
 ///
 /// # Errors
-/// Returns an error if it does not compile.
+/// Returns an error if they do not compile.
 pub fn build() -> anyhow::Result<std::path::PathBuf> {
     println!("building picket (the first time takes many minutes)");
-    let status = cargo().args(["build", "--locked", "--bin", "picket"]).status().context("cargo cannot be run")?;
+    let status = cargo().args(["build", "--locked", "--bin", "picket", "--bin", "picket-lab"]).status().context("cargo cannot be run")?;
     if !status.success() {
         bail!("the build failed");
     }

@@ -37,7 +37,7 @@ const LINTS: &[&str] = &["clippy", "--locked", "--all-targets", "--", "--deny", 
 /// Test programs that only compute and do not depend on real time, the longest first.
 const COMPUTING: &[&str] = &[
     "loadtest/simulation/mesh/tests/mesh_teeth.rs",
-    "src/lib.rs",
+    "loadtest/lab/tests/scenarios/main.rs",
     "loadtest/simulation/mesh/tests/mesh_seeds.rs",
     "loadtest/simulation/coordinator/tests/seeds.rs",
     "tests/chaos/tests/fuzz_requests.rs",
@@ -45,6 +45,8 @@ const COMPUTING: &[&str] = &[
     "coordinator/state_machine/tests/planted.rs",
     "loadtest/simulation/coordinator/tests/teeth.rs",
     "tests/protocol_model/tests/protocol/main.rs",
+    "loadtest/lab/src/lib.rs",
+    "src/lib.rs",
     "documentation",
 ];
 

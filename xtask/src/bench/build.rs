@@ -1,4 +1,4 @@
-//! Builds the program to measure and the one that measures etcd.
+//! Builds the programs to measure and the one that measures etcd.
 
 use crate::cargo::cargo;
 use anyhow::{Context as _, bail};
@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// Where the programs are and how they were built.
 pub struct Programs {
-    /// The `picket` program: the coordinator and its load generator.
+    /// The program `picket`. It starts `picket-lab`, which lies beside it, for loads and evaluations.
     pub picket: PathBuf,
     /// The program that puts the same load on etcd.
     pub etcd_bench: PathBuf,
@@ -17,13 +17,14 @@ pub struct Programs {
     pub target: PathBuf,
 }
 
-/// Builds both programs with a cargo profile: `release`, or `dev` for quick trials.
+/// Builds the programs with a cargo profile: `release`, or `dev` for quick trials.
 ///
 /// # Errors
 /// Returns an error if they do not compile.
 pub fn build(profile: &str) -> anyhow::Result<Programs> {
     println!("building picket in profile {profile} (the first time takes many minutes)");
-    let programs = ["-p", "picket", "-p", "picket-loadtest", "--bin", "picket", "--bin", "etcd_bench"];
+    let programs = [("picket", "picket"), ("picket-lab", "picket-lab"), ("picket-loadtest", "etcd_bench")];
+    let programs = programs.iter().flat_map(|(package, program)| ["-p", package, "--bin", program]);
     let status = cargo().args(["build", "--locked", "--profile", profile]).args(programs).status();
     if !status.context("cargo cannot be run")?.success() {
         bail!("the build failed");

@@ -1,7 +1,7 @@
 //! The folder of a demo run: certificates, tokens, configuration and logs.
 
-use crate::local_mesh::{Ports, listen_anywhere, runs, token, write_secret};
 use anyhow::Context as _;
+use picket::local_mesh::{OPERATOR, Ports, listen_anywhere, runs, token, write_secret};
 use picket_coordinator::pki;
 use picket_core::config::{Cluster, Config, Span};
 use picket_core::ids::{AgentKind, Principal};
@@ -66,7 +66,7 @@ impl Layout {
                 Ok(path.display().to_string())
             };
             let ingest_token_file = file("ingest")?;
-            write_secret(Path::new(&format!("{ingest_token_file}{}", crate::roles::gateway::REPLAY_TOKEN_SUFFIX)), &token())?;
+            write_secret(Path::new(&format!("{ingest_token_file}{}", picket::roles::gateway::REPLAY_TOKEN_SUFFIX)), &token())?;
             mesh.clusters.push(Cluster {
                 name: name.clone(),
                 api_url: format!("http://{address}"),
@@ -104,6 +104,6 @@ fn principals(clusters: &[String]) -> Vec<Principal> {
         all.push(Principal::Observer(name.as_str().into()));
         all.push(Principal::Actuator(name.as_str().into()));
     }
-    all.extend([Principal::Human(super::OPERATOR.into()), Principal::Dashboard, Principal::Gateway]);
+    all.extend([Principal::Human(OPERATOR.into()), Principal::Dashboard, Principal::Gateway]);
     all
 }

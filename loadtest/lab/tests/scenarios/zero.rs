@@ -1,8 +1,8 @@
-use super::world::World;
 use picket_core::cause::Cause;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_kubernetes::{FENCING_TOKEN, Kind, Mode, Objects as _, REPLICAS_BEFORE_ZERO};
+use picket_lab::eval::world::World;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 use serde_json::json;
@@ -13,7 +13,7 @@ const WATCHED_S: i64 = 300;
 /// The service was scaled to zero by Picket as if it were idle, but other services call it.
 #[tokio::test]
 async fn what_picket_scaled_to_zero_comes_back_when_it_is_called() {
-    let retriever = tokio::task::spawn_blocking(crate::roles::agent::retriever).await.unwrap().unwrap();
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
     let mut world = World::new(Scenario::OneOom, 3, 2 * WATCHED_S, &Disturbance::default(), &retriever).await.unwrap();
     world.run(WATCHED_S).await.unwrap();
     let (api, at) = (world.written_to(0), Kind::Deployment.named("logistics", "tracking"));

@@ -1,9 +1,10 @@
-//! `picket simulator`: runs one simulated cluster for the demo and for tests. It sends telemetry
+//! `picket-lab simulator`: runs one simulated cluster for the demo and for tests. It sends telemetry
 //! and serves the Kubernetes API.
 
 use crate::demo::Layout;
-use crate::wiring::{Wiring, secret};
 use anyhow::Context as _;
+use picket::roles::asked_to_end;
+use picket::wiring::{Wiring, secret};
 use picket_core::ids::ClusterName;
 use picket_loadtest::kubernetes_api::ApiTokens;
 use picket_loadtest::process::SimConfig;
@@ -59,6 +60,6 @@ pub async fn run(wiring: &Wiring, options: &SimulatorOptions, config_file: &Path
         plans: schedule(scenario, options.seed, &names, options.duration_s as f64, WARMUP_S),
         parameters: scenario.parameters(),
     };
-    picket_loadtest::process::run(config, super::asked_to_end()).await?;
+    picket_loadtest::process::run(config, asked_to_end()).await?;
     Ok(())
 }

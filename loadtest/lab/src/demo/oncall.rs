@@ -2,10 +2,10 @@
 //! approves everything.
 
 use super::layout::Layout;
-use crate::wiring::Wiring;
 use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
+use picket::wiring::Wiring;
 use picket_adapters::clock::RunClock;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::Command;

@@ -1,9 +1,9 @@
 //! `picket bench coordinator`: measures how many leases the coordinator grants per second.
 
-use crate::wiring::Wiring;
 use anyhow::{Context as _, anyhow};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use picket::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::{ClusterName, Principal};
@@ -98,7 +98,7 @@ impl LeaseService for Leases {
 /// # Errors
 /// Returns an error if the coordinator cannot be reached.
 pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Result<()> {
-    let connect = || wiring.coordinator_at(&crate::commands::person(), &options.endpoints);
+    let connect = || wiring.coordinator_at(&picket::commands::person(), &options.endpoints);
     let connections = (0..options.connections).map(|_| connect()).collect::<anyhow::Result<Vec<_>>>()?;
     let run = options.run.clone().unwrap_or_else(|| format!("{:08x}", rand::random::<u32>()));
     let ttl_ms = if options.fill.is_some() { KEPT_TTL_MS } else { CYCLE_TTL_MS };
@@ -108,16 +108,16 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
     let status = connections[0].status().await.context("the coordinator does not answer")?;
     if let Some(count) = options.fill {
         let report = fill(clients, &run, count).await.map_err(|e| anyhow!(e))?;
-        return crate::commands::print_json(&report);
+        return picket::commands::print_json(&report);
     }
     if options.ping {
-        return crate::commands::print_json(&serde_json::json!({ "revision": status.revision }));
+        return picket::commands::print_json(&serde_json::json!({ "revision": status.revision }));
     }
     if let Some(megabytes) = options.fill_log_mb {
         let cluster = ClusterName::from("bench");
         let observer = wiring.coordinator_at(&Principal::Observer(cluster.clone()), &options.endpoints)?;
         let commands = super::long_log::fill(&observer, &cluster, megabytes).await?;
-        return crate::commands::print_json(&serde_json::json!({ "commands": commands }));
+        return picket::commands::print_json(&serde_json::json!({ "commands": commands }));
     }
     let warm_up = Duration::from_secs_f64(options.warm_up_s);
     if !options.kill_leader_of.is_empty() {
@@ -126,12 +126,12 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
         let pid = *pids.get(&leader).with_context(|| format!("--kill-leader-of names no process of node {leader}, which leads"))?;
         let kill = async || kill(Pid::from_raw(pid), Signal::SIGKILL).map_err(|e| format!("process {pid} could not be killed: {e}"));
         let report = measure_failover(&client(0), &run, warm_up, FAILOVER_PATIENCE, kill).await.map_err(|e| anyhow!(e))?;
-        return crate::commands::print_json(&report);
+        return picket::commands::print_json(&report);
     }
     let load = Load { run, warm_up, length: Duration::from_secs_f64(options.seconds) };
     let report = run_cycles(clients, &load).await;
     if options.json {
-        return crate::commands::print_json(&report);
+        return picket::commands::print_json(&report);
     }
     print(&report);
     Ok(())

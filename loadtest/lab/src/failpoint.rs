@@ -1,9 +1,12 @@
 //! Failpoints for tests: each port of the actuator can kill the process after a certain step of an
-//! action, as a power failure would. This only works on simulated clusters.
+//! action, as a power failure would. The actuators of the product have none.
 //!
 //! A file contains the name of the step. The process removes the file before it dies, so that the
 //! restarted process continues.
 
+use anyhow::{Context as _, ensure};
+use picket::roles::actuator;
+use picket::wiring::Wiring;
 use picket_core::audit::{AuditEntry, AuditRecord};
 use picket_core::claim::ClaimedAction;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
@@ -13,31 +16,48 @@ use picket_core::ports::{AuditLog, Before, Coordinator, Journal, JournalEntry, P
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
+use picket_pipeline::actuator::ActuatorPorts;
 use std::path::PathBuf;
 
-/// Environment variable with the folder of these files. Without it, no failpoint is active.
+/// Environment variable with the folder of these files. If it is set, the demo uses the actuators of this module.
 pub const VARIABLE: &str = "PICKET_FAILPOINTS";
 
 /// The steps of an action, in order. The process dies after the step is complete.
 pub const STEPS: [&str; 9] = ["checked", "read", "audited", "journaled", "claimed", "written", "noted", "recorded", "reported"];
 
+/// Runs the actuator of a simulated cluster with failpoints.
+///
+/// # Errors
+/// Returns an error if the actuator cannot start, or if the cluster is not simulated.
+pub async fn run_actuator(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
+    ensure!(wiring.cluster(cluster)?.simulated, "{cluster} is no simulated cluster, so its actuator must not have failpoints");
+    let folder = std::env::var_os(VARIABLE).with_context(|| format!("{VARIABLE} names no folder"))?;
+    let file = PathBuf::from(folder).join(cluster);
+    let wrap = |ports: actuator::Ports| ActuatorPorts {
+        coordinator: Failing::new(ports.coordinator, file.clone()),
+        executor: Failing::new(ports.executor, file.clone()),
+        audit: Failing::new(ports.audit, file.clone()),
+        journal: Failing::new(ports.journal, file.clone()),
+    };
+    actuator::run_with(wiring, cluster, wrap).await
+}
+
 /// Wraps a port and can kill the process after a call.
 #[derive(Clone, Debug)]
 pub struct Failing<P> {
     port: P,
-    /// The file for this cluster's actuator; `None` if failpoints are switched off.
-    file: Option<PathBuf>,
+    /// The file for this cluster's actuator.
+    file: PathBuf,
 }
 
 impl<P> Failing<P> {
     /// Wraps a port. If `file` exists, it contains the step after which the process dies.
-    pub const fn new(port: P, file: Option<PathBuf>) -> Self {
+    pub const fn new(port: P, file: PathBuf) -> Self {
         Self { port, file }
     }
 
     fn after(&self, step: &str) {
-        let Some(file) = &self.file else { return };
-        if std::fs::read_to_string(file).is_ok_and(|wanted| wanted == step) && std::fs::remove_file(file).is_ok() {
+        if std::fs::read_to_string(&self.file).is_ok_and(|wanted| wanted == step) && std::fs::remove_file(&self.file).is_ok() {
             tracing::warn!(step, "dies here, as told");
             // SIGKILL runs no destructors and flushes nothing.
             _ = nix::sys::signal::kill(nix::unistd::getpid(), nix::sys::signal::Signal::SIGKILL);

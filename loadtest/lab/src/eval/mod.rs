@@ -4,18 +4,9 @@ mod itbench;
 mod nab;
 mod retrieval;
 mod root_cause;
-mod scenarios;
+pub mod scenarios;
 mod told;
-mod world;
-
-#[cfg(test)]
-mod denial_tests;
-#[cfg(test)]
-mod earn_tests;
-#[cfg(test)]
-mod emitter_tests;
-#[cfg(test)]
-mod zero_tests;
+pub mod world;
 
 /// Measures.
 #[derive(Clone, Debug, clap::Subcommand)]

@@ -97,7 +97,7 @@ pub async fn run(options: &ObserverOptions) -> anyhow::Result<()> {
         reports.push(serde_json::from_slice::<ObserverReport>(&observer.stdout)?);
     }
     if options.json {
-        return crate::commands::print_json(&reports);
+        return picket::commands::print_json(&reports);
     }
     println!(
         "| workloads | pods | first reading, s | memory, MB | CPU, % of a core | bus, kB/min | log, kB/min |\n|---|---|---|---|---|---|---|"
@@ -138,7 +138,7 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
         detection: DetectionSettings::default(),
     };
     let key = SigningKey::from_bytes(&[7; 32]);
-    let coordinator = InMemoryCoordinator::new(crate::roles::coordinator::settings(&config, true), key, Arc::new(move || clock.now()));
+    let coordinator = InMemoryCoordinator::new(picket::roles::coordinator::settings(&config, true), key, Arc::new(move || clock.now()));
     let coordinator = Metered::new(coordinator.handle(Principal::Observer(CLUSTER.into())));
     let bus = Metered::new(Forgetful);
     let access = ClusterAccess { url: format!("http://{address}"), token: cluster::TOKEN.into(), ca_pem: None };

@@ -1,4 +1,5 @@
-//! `picket demo`: runs the whole mesh on simulated clusters, as child processes of one command.
+//! `picket demo`: runs the whole mesh on simulated clusters, as child processes of one command. The program `picket` runs the roles, and
+//! this program simulates the clusters.
 
 mod collect;
 mod layout;
@@ -9,9 +10,11 @@ mod witness;
 pub use collect::DemoReport;
 pub use layout::Layout;
 
-use crate::local_mesh::{Supervisor, make_current, wait_for_leader};
-use crate::wiring::{CLOCK_VARIABLE, Wiring};
+use crate::failpoint;
 use anyhow::{Context as _, bail};
+use picket::local_mesh::{OPERATOR, Supervisor, make_current, wait_for_leader};
+use picket::programs::PICKET;
+use picket::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::RunClock;
 use picket_core::config::Timing;
 use picket_core::coordination::Command;
@@ -56,8 +59,6 @@ pub struct DemoOptions {
     pub dir: Option<PathBuf>,
 }
 
-/// The demo's operator. Approvals, judgements and STOP use this person's certificate.
-pub const OPERATOR: &str = "operator";
 /// Length of the scenario in real seconds, if the run has no fixed end.
 const OPEN_END_S: u64 = 3600;
 
@@ -98,6 +99,7 @@ impl DemoOptions {
 /// # Errors
 /// Returns an error if a component cannot be started, or if an invariant was violated.
 pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoReport> {
+    let (product, lab) = (PICKET.find()?, std::env::current_exe()?);
     let seed = options.seed.unwrap_or_else(|| rand::random::<u32>().into());
     let names: Vec<String> =
         ["east", "west", "north", "south"].iter().take(usize::from(options.clusters)).map(ToString::to_string).collect();
@@ -105,15 +107,15 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     screen.say(&format!("seed {seed} · scenario {} · {} clusters · clock at {}x", options.scenario.as_str(), names.len(), options.speed));
 
     screen.step("embedding the runbooks (once; half a minute)");
-    tokio::task::spawn_blocking(crate::roles::agent::retriever).await??;
+    tokio::task::spawn_blocking(picket::roles::agent::retriever).await??;
     // Check the address now. Otherwise the dashboard would fail and restart again and again.
     drop(
         std::net::TcpListener::bind(options.listen)
             .with_context(|| format!("{}: no page there; choose another --listen", options.listen))?,
     );
     let layout = Layout::prepare(options.dir.clone(), &names, &options.listen.to_string())?;
-    let wiring = Wiring { config: crate::config_file::load(&layout.config_file)?, clock: RunClock::new(EVENT_START, options.speed) };
-    let mut supervisor = Supervisor::new(&layout.dir, (CLOCK_VARIABLE, wiring.clock.to_env_string()))?;
+    let wiring = Wiring { config: picket::config_file::load(&layout.config_file)?, clock: RunClock::new(EVENT_START, options.speed) };
+    let mut supervisor = Supervisor::with_program(product.clone(), &layout.dir, (CLOCK_VARIABLE, wiring.clock.to_env_string()));
     supervisor.start_bus(&wiring.config.mesh.nats_url)?;
     for id in wiring.config.mesh.coordinators.keys() {
         let (id, day_s) = (id.to_string(), EARN_DAY_S.to_string());
@@ -146,9 +148,10 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
             "--control",
             &layout.simulators[name],
         ];
-        supervisor.start(&format!("simulator-{name}"), &args)?;
+        supervisor.start_program(lab.clone(), &format!("simulator-{name}"), &args)?;
         supervisor.start(&format!("observer-{name}"), &["observer", "--cluster", name])?;
-        supervisor.start(&format!("actuator-{name}"), &["actuator", "--cluster", name])?;
+        let actuator = if std::env::var_os(failpoint::VARIABLE).is_some() { &lab } else { &product };
+        supervisor.start_program(actuator.clone(), &format!("actuator-{name}"), &["actuator", "--cluster", name])?;
     }
     for kind in AgentKind::ALL {
         supervisor.start(&format!("agent-{kind}"), &["agent", "--kind", kind.as_str()])?;
@@ -203,7 +206,7 @@ async fn watch(
     let mut view = terminal::View::default();
     let end = tokio::time::Instant::now() + Duration::from_secs(options.length_s());
     let mut beat = tokio::time::interval(Duration::from_millis(500));
-    let asked = crate::roles::asked_to_end();
+    let asked = picket::roles::asked_to_end();
     tokio::pin!(asked);
     loop {
         tokio::select! {

@@ -3,11 +3,11 @@
 use super::told::Told;
 use crate::history::History;
 use crate::judge::Judge;
-use crate::observer_reader::Kubernetes;
-use crate::roles::agent::profile;
-use crate::roles::coordinator::compress_days;
-use crate::roles::simulator::WARMUP_S;
+use crate::simulator::WARMUP_S;
 use ed25519_dalek::SigningKey;
+use picket::observer_reader::Kubernetes;
+use picket::roles::agent::profile;
+use picket::roles::coordinator::compress_days;
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
 use picket_adapters::otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces};
@@ -41,13 +41,13 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// 2026-01-05T08:00:00Z, the same as in the demo.
-pub(super) const START: Timestamp = Timestamp(1_767_600_000_000);
+pub const START: Timestamp = Timestamp(1_767_600_000_000);
 /// Length of one step in virtual time.
 const STEP_MS: i64 = 1000;
 /// Length of one step in runs with an emitter. It equals the shortest interval at which emitters report.
 const STEP_EMITTER_MS: i64 = 5000;
 /// Time before the first fault in runs with an emitter. The baselines need it, because some emitters report only once a minute.
-pub(super) const WARMUP_EMITTER_S: f64 = 1350.0;
+pub const WARMUP_EMITTER_S: f64 = 1350.0;
 /// Age at which an incident is judged in runs with an emitter.
 const JUDGE_EMITTER_MS: i64 = 600_000;
 /// Time until the on-call person answers a request.
@@ -125,7 +125,7 @@ impl Patience {
 
 /// The parameters of a run.
 #[derive(Clone, Debug)]
-pub(super) struct Course {
+pub struct Course {
     pub scenario: Scenario,
     pub seed: u64,
     pub duration_s: i64,
@@ -155,7 +155,7 @@ impl Course {
 }
 
 /// The complete state of a run.
-pub(super) struct World {
+pub struct World {
     now: Arc<AtomicI64>,
     bus: InMemoryBus,
     coordinator: InMemoryCoordinator,
@@ -180,7 +180,6 @@ pub(super) struct World {
 
 impl World {
     /// Creates a run with the demo's telemetry.
-    #[cfg(test)]
     pub async fn new(
         scenario: Scenario,
         seed: u64,
@@ -200,7 +199,7 @@ impl World {
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
         };
         let key = SigningKey::from_bytes(&[7; 32]);
-        let mut settings = crate::roles::coordinator::settings(&config, true);
+        let mut settings = picket::roles::coordinator::settings(&config, true);
         let earns = scenario == Scenario::Earn;
         if earns {
             compress_days(&mut settings, EARN_DAY_S);
@@ -308,7 +307,6 @@ impl World {
     }
 
     /// Returns a client for a cluster's API with the actuator's credentials.
-    #[cfg(test)]
     pub fn written_to(&self, cluster: usize) -> ApiObjects {
         let sim = self.clusters.values().nth(cluster).expect("a cluster of the run").clone();
         let tokens = ApiTokens { read: "read".into(), write: "write".into() };
@@ -316,7 +314,6 @@ impl World {
     }
 
     /// Lets every action need an approval, which the on-call person then denies.
-    #[cfg(test)]
     pub async fn deny_everything(&mut self) -> anyhow::Result<()> {
         for agent in AgentKind::ALL {
             let command = Command::SetPhase { agent, phase: Phase::Assist, stop_epoch: 0, why: "a person decides".into() };
@@ -327,7 +324,6 @@ impl World {
     }
 
     /// Returns the newest record of every incident.
-    #[cfg(test)]
     pub async fn incidents(&self) -> anyhow::Result<Vec<IncidentRecord>> {
         let words = self.bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
         Ok(words.iter().map(|word| serde_json::from_slice(&word.value)).collect::<Result<_, _>>()?)

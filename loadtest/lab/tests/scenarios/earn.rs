@@ -1,16 +1,16 @@
-use super::world::{START, World};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::time::Timestamp;
+use picket_lab::eval::world::{START, World};
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 
 /// Runs the whole pipeline for an hour of event time, which takes about three minutes on one core.
 #[tokio::test]
 async fn every_agent_earns_its_way_up_and_acts_only_as_far_as_it_has_come() {
-    let retriever = tokio::task::spawn_blocking(crate::roles::agent::retriever).await.unwrap().unwrap();
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
     let scenario = Scenario::Earn;
     let duration_s = i64::try_from(scenario.run_s()).unwrap();
     let mut world = World::new(scenario, 1, duration_s, &Disturbance::default(), &retriever).await.unwrap();

@@ -1,8 +1,8 @@
-use super::world::World;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
+use picket_lab::eval::world::World;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ fn is_denied(entry: &LedgerEntry) -> bool {
 /// Runs the whole pipeline with a person who denies every action.
 #[tokio::test]
 async fn a_denied_remedy_is_not_asked_for_again_and_its_incident_needs_a_person() {
-    let retriever = tokio::task::spawn_blocking(crate::roles::agent::retriever).await.unwrap().unwrap();
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
     let mut world = World::new(Scenario::OneOom, 3, WATCHED_S, &Disturbance::default(), &retriever).await.unwrap();
     world.deny_everything().await.unwrap();
     let mut handed_over = BTreeSet::new();

@@ -3,10 +3,10 @@
 
 use super::world::{Course, START, WARMUP_EMITTER_S, World};
 use crate::judge::Earned;
-use crate::roles::agent::retriever;
-use crate::roles::simulator::WARMUP_S;
 use crate::score_table::{EmitterTable, ScoreTable};
+use crate::simulator::WARMUP_S;
 use futures::StreamExt as _;
+use picket::roles::agent::retriever;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::calibration::{Calibrator, brier_score, cross_fit, expected_calibration_error};
 use picket_loadtest::bootstrap::share_low;
@@ -105,7 +105,7 @@ impl ScenarioOptions {
 }
 
 /// Length of a run with an emitter, in seconds: a longer warm-up, and then the demo's faults, slowed down by `PACE`.
-pub(super) const EMITTER_RUN_S: i64 = ((540.0 - WARMUP_S) * PACE + WARMUP_EMITTER_S) as i64;
+pub const EMITTER_RUN_S: i64 = ((540.0 - WARMUP_S) * PACE + WARMUP_EMITTER_S) as i64;
 
 /// Number of folds for the cross-validation of the calibration.
 const FOLDS: usize = 5;

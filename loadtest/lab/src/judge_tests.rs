@@ -1,6 +1,6 @@
 use super::*;
-use crate::roles::coordinator::compress_days;
 use ed25519_dalek::SigningKey;
+use picket::roles::coordinator::compress_days;
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Abstention;

@@ -1,5 +1,5 @@
-use super::scenarios::EMITTER_RUN_S;
-use super::world::{Course, World};
+use picket_lab::eval::scenarios::EMITTER_RUN_S;
+use picket_lab::eval::world::{Course, World};
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::emitters::Emitter;
 use picket_loadtest::faults::FaultKind;
@@ -9,7 +9,7 @@ use picket_loadtest::scenario::Scenario;
 /// Runs one seed with the fastest emitter, which takes about 20 seconds on one core.
 #[tokio::test]
 async fn the_clusters_api_alone_shows_whose_containers_end() {
-    let retriever = tokio::task::spawn_blocking(crate::roles::agent::retriever).await.unwrap().unwrap();
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
     let (emitter, duration_s) = (Emitter::ApiOnly, EMITTER_RUN_S);
     let course = Course { scenario: Scenario::Demo, seed: 1, duration_s, disturbance: Disturbance::default(), emitter: Some(emitter) };
     let mut world = World::of(&course, &retriever).await.unwrap();

@@ -9,7 +9,7 @@ mod long_log;
 mod observer;
 mod policy;
 
-use crate::wiring::Wiring;
+use picket::wiring::Wiring;
 
 /// Measures.
 #[derive(Clone, Debug, clap::Subcommand)]

@@ -1,12 +1,16 @@
 //! Kills the actuator after each of its steps, one after the other, in a single run. Every action
 //! must take effect once or not at all, and every entry must end.
 
-use crate::run::DemoRun;
-use picket::failpoint::{STEPS, VARIABLE};
+#[path = "../../../tests/mesh/run.rs"]
+#[expect(dead_code, reason = "the tests of the product use the rest")]
+mod run;
+
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Report;
 use picket_core::ports::Coordinator as _;
+use picket_lab::failpoint::{STEPS, VARIABLE};
+use run::DemoRun;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;

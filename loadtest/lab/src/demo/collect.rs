@@ -3,7 +3,7 @@
 use super::layout::Layout;
 use super::witness::{Witness, read_truth};
 use crate::judge::Earned;
-use crate::wiring::Wiring;
+use picket::wiring::Wiring;
 use picket_adapters::sqlite::SqliteAuditLog;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::invariants::Invariant;
@@ -42,7 +42,7 @@ pub async fn report(
 ) -> anyhow::Result<DemoReport> {
     let mut violations = operator.status().await?.violations;
     for cluster in layout.simulators.keys() {
-        let file = wiring.data("audit")?.join(crate::roles::actuator::audit_file(cluster));
+        let file = wiring.data("audit")?.join(picket::roles::actuator::audit_file(cluster));
         if file.exists() && SqliteAuditLog::open(file).await?.verify().await.is_err() {
             *violations.entry(Invariant::I8).or_default() += 1;
         }

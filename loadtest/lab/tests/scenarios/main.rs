@@ -1,0 +1,6 @@
+//! Runs the whole pipeline on simulated clusters and virtual time.
+
+mod denial;
+mod earn;
+mod emitter;
+mod zero;
