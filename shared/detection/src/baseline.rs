@@ -1,18 +1,18 @@
-//! The rolling baseline of one series: exponentially weighted mean and variance, robust against the outliers it shall find.
+//! The rolling baseline of a series: an exponentially weighted mean and variance that are robust against outliers.
 //!
 //! Sources: exponential smoothing of unevenly spaced points (D. M. Wright, "Forecasting data published at irregular time
 //! intervals", Management Science 32, 1986: weight `1 - exp(-dt / tau)`); incremental weighted variance (T. Finch, "Incremental
-//! calculation of weighted mean and variance", 2009); residuals are clipped before they teach (Gelper, Fried, Croux, "Robust
+//! calculation of weighted mean and variance", 2009); residuals are clipped before the update (Gelper, Fried, Croux, "Robust
 //! forecasting with exponential and Holt-Winters smoothing", J. Forecasting 29, 2010); the start is median and MAD, so that a fault
 //! in under half of the warm-up does not become the norm.
 
 use picket_core::time::Timestamp;
 
-/// Residuals beyond this many deviations teach no more than this many.
+/// Residuals are clipped to this many standard deviations.
 const CLIP_SIGMA: f64 = 3.0;
 /// MAD to standard deviation, for normal data.
 pub(crate) const MAD_TO_SIGMA: f64 = 1.4826;
-/// With few points the deviation is not well known: it is widened by `1 + SMALL_SAMPLE / n`.
+/// The deviation of `n` points is multiplied by `1 + SMALL_SAMPLE / n`, because a small sample is uncertain.
 const SMALL_SAMPLE: f64 = 4.0;
 
 /// Mean and deviation of one series as of its last point.
@@ -30,7 +30,6 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    /// A baseline that has seen nothing.
     #[must_use]
     pub fn new(tau_ms: i64, warmup_points: u32, warmup_ms: i64) -> Self {
         Self {
@@ -46,18 +45,18 @@ impl Baseline {
         }
     }
 
-    /// Lengthens its memory to this time at least, for series of which few points fall into the usual one.
-    pub(crate) fn reach(&mut self, tau_ms: i64) {
+    /// Raises the time constant to at least `tau_ms`, for series that report rarely.
+    pub(crate) fn extend_time_constant(&mut self, tau_ms: i64) {
         self.tau_ms = self.tau_ms.max(tau_ms as f64);
     }
 
-    /// True once it may judge.
+    /// Returns true once the warm-up is complete.
     #[must_use]
     pub const fn is_warm(&self) -> bool {
         self.points > 0
     }
 
-    /// What is usual; of a cold baseline the median so far, `None` without any point.
+    /// Returns the mean, or the median during warm-up. Returns `None` before the first point.
     #[must_use]
     pub fn expected(&self) -> Option<f64> {
         if self.is_warm() { Some(self.mean) } else { median(&mut self.start.clone()) }
@@ -70,13 +69,13 @@ impl Baseline {
         (self.variance.sqrt() * widen).max(floor)
     }
 
-    /// Memory that it takes, in bytes: itself and what it has on the heap while it is cold.
+    /// Returns the memory use in bytes, including the warm-up buffer.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         size_of::<Self>() + self.start.capacity() * size_of::<f64>()
     }
 
-    /// Learns a value. Points that are no number, or not later than the last one, are passed over.
+    /// Adds a value. Ignores non-finite values and points that are not newer than the last one.
     pub fn learn(&mut self, at: Timestamp, value: f64, floor: f64) {
         if !value.is_finite() || self.last.is_some_and(|last| at <= last) {
             return;
@@ -99,7 +98,7 @@ impl Baseline {
     fn warm_up(&mut self, value: f64, span_ms: i64) {
         self.start.push(value);
         if self.start.len() < self.warmup_points || span_ms < self.warmup_ms {
-            // A fast sender must not grow the start without end: keep the newest.
+            // Bound the warm-up buffer of a fast sender by dropping the oldest value.
             if self.start.len() > self.warmup_points * 8 {
                 self.start.remove(0);
             }
@@ -115,12 +114,12 @@ impl Baseline {
     }
 }
 
-/// The median; sorts what it is given.
+/// Sorts `values` and returns their median.
 pub(crate) fn median(values: &mut [f64]) -> Option<f64> {
     quantile(values, 0.5)
 }
 
-/// A quantile by linear interpolation; sorts what it is given.
+/// Sorts `values` and returns a linearly interpolated quantile.
 pub(crate) fn quantile(values: &mut [f64], q: f64) -> Option<f64> {
     if values.is_empty() {
         return None;
@@ -152,11 +151,11 @@ mod tests {
         for i in 0..200 {
             quick.learn(Timestamp(i * 100), 1.0, 0.01);
         }
-        assert!(!quick.is_warm(), "two hundred points in 20 s are no minute of experience");
+        assert!(!quick.is_warm(), "20 s is shorter than the warm-up");
     }
 
     #[test]
-    fn a_warm_one_is_small() {
+    fn warm_baseline_is_small() {
         assert!(fed([1.0; 30]).bytes() <= 120, "{}", fed([1.0; 30]).bytes());
         assert!(fed([1.0; 11]).bytes() > fed([1.0; 30]).bytes());
     }
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn outliers_hardly_teach_and_nonsense_not_at_all() {
+    fn clips_outliers_and_ignores_invalid_points() {
         let mut baseline = fed((0..200).map(|i| 10.0 + f64::from(i % 3)));
         let before = baseline.expected().unwrap();
         baseline.learn(Timestamp(1_000_000), 1e9, 0.01);

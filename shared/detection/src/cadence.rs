@@ -1,26 +1,26 @@
-//! How often something reports, learned from its own reports.
+//! Estimates the reporting interval of a series or sender.
 
 use picket_core::time::Timestamp;
 
-/// Intervals without a report after which it has stopped.
-const PATIENCE: f64 = 2.5;
+/// Number of intervals without a report after which a sender counts as stopped.
+const TIMEOUT_INTERVALS: f64 = 2.5;
 /// Intervals after which a report is late.
-const OVERDUE: f64 = 1.5;
-/// One long pause is a gap; two of them within so many reports are another interval.
+const OVERDUE_INTERVALS: f64 = 1.5;
+/// Two long pauses within this many reports change the interval. A single one is only a gap.
 const REPORTS: u8 = 16;
 
-/// The interval of one series or sender. Several emitters may report for it in turns: the longest of their pauses counts.
+/// The reporting interval of a series or sender. If several emitters report in turn, it is the longest pause between them.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cadence {
     last: Option<Timestamp>,
     last_ms: i64,
     every_ms: i64,
-    /// A pause that was longer than usual, and the reports since.
+    /// Length of the last unusually long pause, and the number of reports since.
     longer: Option<(i64, u8)>,
 }
 
 impl Cadence {
-    /// Takes the time of a report; reports of one moment are one.
+    /// Records a report. Reports with the same timestamp count once.
     pub(crate) fn report(&mut self, at: Timestamp) {
         let Some(last) = self.last else {
             self.last = Some(at);
@@ -31,7 +31,7 @@ impl Cadence {
             return;
         }
         (self.last, self.last_ms) = (Some(at), spacing_ms);
-        let is_longer = self.every_ms > 0 && spacing_ms as f64 > OVERDUE * self.every_ms as f64;
+        let is_longer = self.every_ms > 0 && spacing_ms as f64 > OVERDUE_INTERVALS * self.every_ms as f64;
         match self.longer {
             Some((before_ms, _)) if is_longer => (self.every_ms, self.longer) = (spacing_ms.min(before_ms), None),
             None if is_longer => self.longer = Some((spacing_ms, 0)),
@@ -52,19 +52,18 @@ impl Cadence {
         self.every_ms
     }
 
-    /// How long it may be silent before it has stopped; `least_ms` at least.
-    pub(crate) fn patience_ms(self, least_ms: i64) -> i64 {
-        least_ms.max((self.every_ms as f64 * PATIENCE) as i64)
+    /// Returns the time without a report after which the sender counts as stopped, at least `least_ms`.
+    pub(crate) fn timeout_ms(self, least_ms: i64) -> i64 {
+        least_ms.max((self.every_ms as f64 * TIMEOUT_INTERVALS) as i64)
     }
 
-    /// How long it may be silent before its next report is late; `least_ms` at least.
+    /// Returns the time after which the next report is late, at least `least_ms`.
     pub(crate) fn overdue_ms(self, least_ms: i64) -> i64 {
-        least_ms.max((self.every_ms as f64 * OVERDUE) as i64)
+        least_ms.max((self.every_ms as f64 * OVERDUE_INTERVALS) as i64)
     }
 }
 
-/// Whether the next point of a series is due that was fed at `last` and is reported every `every_ms`: reports of many senders that come one
-/// after the other are one point. Reports come early and late by a fifth.
+/// Returns true if a series that was updated at `last` is due for its next point, allowing for 20 % of jitter. This combines the staggered reports of many senders into one point.
 pub(crate) fn is_due(last: Option<Timestamp>, now: Timestamp, every_ms: i64) -> bool {
     last.is_none_or(|last| now.since_ms(last) >= every_ms / 5 * 4)
 }
@@ -73,20 +72,20 @@ pub(crate) fn is_due(last: Option<Timestamp>, now: Timestamp, every_ms: i64) -> 
 mod tests {
     use super::*;
 
-    fn patience(times_s: &[i64]) -> i64 {
+    fn timeout_s(times_s: &[i64]) -> i64 {
         let mut cadence = Cadence::default();
         times_s.iter().for_each(|s| cadence.report(Timestamp(s * 1_000)));
-        cadence.patience_ms(20_000) / 1_000
+        cadence.timeout_ms(20_000) / 1_000
     }
 
     #[test]
-    fn patience_is_counted_in_intervals() {
-        assert_eq!(patience(&[0]), 20, "nothing is known yet");
-        assert_eq!(patience(&[0, 5, 10]), 20, "the least");
-        assert_eq!(patience(&[0, 60, 120]), 150);
-        assert_eq!(patience(&[0, 60, 120, 900, 960]), 150, "an outage is no interval");
-        assert_eq!(patience(&[0, 60, 360, 660]), 750, "another interval is one from the second pause on");
-        assert_eq!(patience(&[0, 60, 60, 1, 120]), 150, "repeated and late reports change nothing");
-        assert_eq!(patience(&[0, 1, 61, 62, 122, 123]), 131, "two emitters in turns");
+    fn timeout_scales_with_interval() {
+        assert_eq!(timeout_s(&[0]), 20, "nothing is known yet");
+        assert_eq!(timeout_s(&[0, 5, 10]), 20, "the least");
+        assert_eq!(timeout_s(&[0, 60, 120]), 150);
+        assert_eq!(timeout_s(&[0, 60, 120, 900, 960]), 150, "an outage is no interval");
+        assert_eq!(timeout_s(&[0, 60, 360, 660]), 750, "another interval is one from the second pause on");
+        assert_eq!(timeout_s(&[0, 60, 60, 1, 120]), 150, "repeated and late reports change nothing");
+        assert_eq!(timeout_s(&[0, 1, 61, 62, 122, 123]), 131, "two emitters in turns");
     }
 }

@@ -1,42 +1,40 @@
-//! Counters and cumulative histograms as what happened since the point before.
+//! Converts counters and cumulative histograms into increments between points.
 
 use crate::distribution::Distribution;
-use crate::idleness::{Growth, Stretch};
+use crate::idleness::{Growth, ReportRun};
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
 
-/// Beyond this a difference says nothing of now: the counter is only taken up again. Five minutes are a usual interval.
+/// After a longer gap, the increment is discarded because it does not show the current rate. Five-minute intervals are common.
 const GAP_MAX_MS: i64 = 400_000;
-/// The first point of a counter that began this shortly before counts whole: a new pod's first requests are seen.
-const NEWBORN_MS: i64 = 30_000;
-/// One request right after the start is no storm of them.
+/// The first point of a counter that is at most this old counts in full, so that a new pod's first requests are included.
+const NEW_COUNTER_MS: i64 = 30_000;
+/// Minimum age for computing a rate, so that one request right after the start does not look like a surge.
 const AGE_MIN_MS: i64 = 1_000;
 
-/// What was added since the point before.
+/// The increase since the previous point.
 #[derive(Clone, Debug, Default)]
 pub struct Increment {
     /// Observations, or the sum's increase.
     pub count: f64,
     /// By bucket; empty for a sum.
     pub distribution: Distribution,
-    /// Over how long.
+    /// Time that the increment covers.
     pub dt_ms: i64,
 }
 
-/// What a point says.
 #[derive(Copy, Clone, Debug)]
 struct Point<'a> {
     bounds: &'a [f64],
     counts: &'a [u64],
     total: f64,
     temporality: Temporality,
-    /// `None` when the sender does not say since when it counts.
+    /// Start time of the counter, if the sender reports one.
     begun: Option<Timestamp>,
 }
 
-/// A cumulative point that was taken.
 #[derive(Clone, Debug, Default)]
-struct Taken {
+struct LastPoint {
     at: Timestamp,
     begun: Option<Timestamp>,
     total: f64,
@@ -47,13 +45,13 @@ struct Taken {
 /// The last point of one counter.
 #[derive(Clone, Debug, Default)]
 pub struct Counter {
-    last: Option<Taken>,
-    reports: Option<Stretch>,
+    last: Option<LastPoint>,
+    reports: Option<ReportRun>,
     growth: Growth,
 }
 
-/// Since when a value counts. A start that is not before its point is none: senders without one repeat the point's own time.
-pub(crate) fn begun(at: Timestamp, value: &MetricValue) -> Option<Timestamp> {
+/// Returns the start time of a counter if it precedes the point. Senders without a start time repeat the point's timestamp.
+pub(crate) fn start_time(at: Timestamp, value: &MetricValue) -> Option<Timestamp> {
     match value {
         MetricValue::Gauge { .. } => None,
         MetricValue::Sum { start, .. } | MetricValue::Histogram { start, .. } => Some(*start).filter(|start| start.0 > 0 && *start < at),
@@ -62,7 +60,7 @@ pub(crate) fn begun(at: Timestamp, value: &MetricValue) -> Option<Timestamp> {
 
 impl<'a> Point<'a> {
     fn of(at: Timestamp, value: &'a MetricValue) -> Option<Self> {
-        let begun = begun(at, value);
+        let begun = start_time(at, value);
         let point = match value {
             MetricValue::Gauge { .. } => return None,
             MetricValue::Sum { value, temporality, .. } => {
@@ -78,55 +76,53 @@ impl<'a> Point<'a> {
         (point.total.is_finite() && point.total >= 0.0).then_some(point)
     }
 
-    /// Everything that it counts, as added within `dt_ms`.
+    /// Treats the whole total as an increment over `dt_ms`.
     fn whole(&self, dt_ms: i64) -> Option<Increment> {
         increment(self.total, Distribution::of(self.bounds, self.counts), dt_ms)
     }
 }
 
 impl Counter {
-    /// Its points without a gap and without a reset between them, up to the last.
-    pub const fn reports(&self) -> Option<Stretch> {
+    /// Returns the latest run of points without a gap or a reset.
+    pub const fn reports(&self) -> Option<ReportRun> {
         self.reports
     }
 
-    /// What the point that was taken last says of the time before it, where [`Self::advance`] gives no increment, too.
+    /// Returns whether the last point showed an increase, even if [`Self::advance`] returned no increment.
     pub const fn growth(&self) -> Growth {
         self.growth
     }
 
-    /// When it reported last.
     pub fn last_at(&self) -> Option<Timestamp> {
         self.last.as_ref().map(|last| last.at)
     }
 
-    /// Since when it counts, as far as its last point said.
-    pub fn begun(&self) -> Option<Timestamp> {
+    pub fn start_time(&self) -> Option<Timestamp> {
         self.last.as_ref().and_then(|last| last.begun)
     }
 
-    /// Takes a point; `None` when nothing can be said (the first, one out of order, after a long gap, no number, no counter).
+    /// Records a point and returns the increment. Returns `None` for the first point, after a long gap, and for out-of-order points, invalid values and gauges.
     ///
-    /// A later start, a lower total or fewer observations below some bound are a reset: the count since the reset is what was added.
-    /// `sibling`: when other counters of the same metric and sender last reported before; a counter that was not among them then
-    /// (the first 500 of a service) counts whole.
+    /// A later start time, a lower total or a lower cumulative bucket count indicates a reset. The increment is then the count since the reset.
+    ///
+    /// `sibling` is the previous report time of other counters with the same metric and sender. A counter that was absent then, such as that of a service's first HTTP 500, counts in full.
     pub fn advance(&mut self, at: Timestamp, value: &MetricValue, sibling: Option<Timestamp>) -> Option<Increment> {
         self.growth = Growth::None;
         let point = Point::of(at, value)?;
         if self.last_at().is_some_and(|last| at <= last) {
             return None;
         }
-        self.reports.get_or_insert(Stretch::begin(at)).report(at);
+        self.reports.get_or_insert(ReportRun::begin(at)).report(at);
         match point.temporality {
             Temporality::Cumulative => self.advance_total(at, &point, sibling),
-            Temporality::Delta => self.advance_difference(at, &point),
+            Temporality::Delta => self.advance_delta(at, &point),
         }
     }
 
-    fn advance_difference(&mut self, at: Timestamp, point: &Point<'_>) -> Option<Increment> {
+    fn advance_delta(&mut self, at: Timestamp, point: &Point<'_>) -> Option<Increment> {
         self.growth = grew(point.total);
-        let before = self.last.replace(Taken { at, begun: point.begun, ..Taken::default() }).map(|last| last.at);
-        // Between them a difference was lost, and what was in it is not known.
+        let before = self.last.replace(LastPoint { at, begun: point.begun, ..LastPoint::default() }).map(|last| last.at);
+        // A delta was lost between the two points, and its count is unknown.
         if let Some(start) = point.begun.filter(|start| before.is_some_and(|last_at| *start > last_at)) {
             self.restart(start);
         }
@@ -134,14 +130,14 @@ impl Counter {
     }
 
     fn advance_total(&mut self, at: Timestamp, point: &Point<'_>, sibling: Option<Timestamp>) -> Option<Increment> {
-        let taken = Taken { at, begun: point.begun, total: point.total, bounds: point.bounds.to_vec(), counts: point.counts.to_vec() };
+        let taken = LastPoint { at, begun: point.begun, total: point.total, bounds: point.bounds.to_vec(), counts: point.counts.to_vec() };
         let Some(last) = self.last.replace(taken) else {
             self.growth = if point.total > 0.0 { Growth::Unknown } else { Growth::None };
             if let Some(absent) = sibling.filter(|s| *s < at) {
                 return point.whole(at.since_ms(absent));
             }
             let age_ms = at.since_ms(point.begun?);
-            return if age_ms <= NEWBORN_MS { point.whole(age_ms.max(AGE_MIN_MS)) } else { None };
+            return if age_ms <= NEW_COUNTER_MS { point.whole(age_ms.max(AGE_MIN_MS)) } else { None };
         };
         let restarted = point.begun.is_some_and(|begun| begun > last.begun.unwrap_or(last.at));
         let added = Distribution::added(point.bounds, point.counts, &last.bounds, &last.counts);
@@ -192,7 +188,7 @@ mod tests {
     #[test]
     fn differences_and_resets() {
         let mut counter = Counter::default();
-        assert!(counter.advance(Timestamp(100_000), &histogram([5, 5, 5], 1), None).is_none(), "since when the first counts is long ago");
+        assert!(counter.advance(Timestamp(100_000), &histogram([5, 5, 5], 1), None).is_none(), "the counter started long ago");
         let step = counter.advance(Timestamp(105_000), &histogram([7, 6, 5], 1), None).unwrap();
         assert_eq!((step.count, step.distribution.count(), step.dt_ms), (3.0, 3, 5_000));
         let reset = counter.advance(Timestamp(110_000), &histogram([2, 0, 0], 107_000), None).unwrap();
@@ -210,11 +206,11 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_that_repeats_its_time_as_the_start_is_not_new_each_time() {
+    fn start_equal_to_timestamp_is_not_a_reset() {
         let mut counter = Counter::default();
         counter.advance(Timestamp(100_000), &sum(500.0, 100_000), None);
         assert_eq!(counter.advance(Timestamp(105_000), &sum(503.0, 105_000), None).unwrap().count, 3.0);
-        // One that takes its first point as the start has said all before as well.
+        // Nor is it a reset if a scraper uses the time of its first point as the start.
         let mut scraped = Counter::default();
         scraped.advance(Timestamp(100_000), &sum(500.0, 100_000), None);
         assert_eq!(scraped.advance(Timestamp(105_000), &sum(503.0, 100_000), None).unwrap().count, 3.0);
@@ -232,13 +228,13 @@ mod tests {
     }
 
     #[test]
-    fn another_scale_is_neither_a_reset_nor_the_same_buckets() {
+    fn handles_histogram_rescaling() {
         let mut counter = Counter::default();
         counter.advance(Timestamp(100_000), &exponential(&[0.0, 1.0, 2.0, 4.0], &[0, 0, 5, 5, 0]), None);
         // As many buckets at half the resolution, and one observation of 10.
         let step = counter.advance(Timestamp(105_000), &exponential(&[0.0, 1.0, 4.0, 16.0], &[0, 0, 10, 1, 0]), None).unwrap();
         assert_eq!((step.count, step.distribution.count(), step.distribution.quantile(1.0)), (1.0, 1, Some(16.0)));
-        // A slower one than ever before needs a bucket more.
+        // A new maximum adds a bucket.
         let step = counter.advance(Timestamp(110_000), &exponential(&[0.0, 1.0, 4.0, 16.0, 64.0], &[0, 0, 12, 1, 1, 0]), None).unwrap();
         assert_eq!((step.count, step.distribution.count()), (3.0, 3));
         assert!(step.distribution.quantile(0.5).unwrap() <= 4.0);
@@ -258,12 +254,12 @@ mod tests {
     }
 
     #[test]
-    fn out_of_order_gaps_and_nonsense() {
+    fn ignores_disorder_gaps_and_invalid_points() {
         let mut counter = Counter::default();
         counter.advance(Timestamp(100_000), &sum(1.0, 1), None);
         assert!(counter.advance(Timestamp(95_000), &sum(2.0, 1), None).is_none());
         assert!(counter.advance(Timestamp(105_000), &sum(f64::NAN, 1), None).is_none());
-        assert!(counter.advance(Timestamp(1_000_000), &sum(90.0, 1), None).is_none(), "fifteen minutes say nothing of now");
+        assert!(counter.advance(Timestamp(1_000_000), &sum(90.0, 1), None).is_none(), "the gap is too long");
         assert_eq!(counter.advance(Timestamp(1_005_000), &sum(95.0, 1), None).unwrap().count, 5.0);
         assert!(counter.advance(Timestamp(1_010_000), &MetricValue::Gauge { value: 3.0 }, None).is_none());
         let torn = MetricValue::Histogram {

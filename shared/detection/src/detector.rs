@@ -1,11 +1,11 @@
-//! The detector: signals in, anomalies out.
+//! Detects anomalies in telemetry signals.
 
 use crate::alerts::Alerts;
 use crate::changes::ChangeLog;
-use crate::directory::{Directory, Lost, LostSignals, Unattributed, is_other_object, sender, subject};
+use crate::directory::{Directory, UnattributedSignals, UnattributedCounter, Unattributed, is_other_object, sender, subject};
 use crate::idleness::Idleness;
 use crate::series::{Series, SeriesView};
-use crate::service::{Arrival, Found, Records, ServiceState, median};
+use crate::service::{Arrival, Detection, NoveltyRecords, ServiceState, median};
 use crate::settings::DetectionSettings;
 use crate::use_summary::UseSummary;
 use picket_core::anomaly::Anomaly;
@@ -17,17 +17,17 @@ use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A service that has been silent for this long makes room for a new one.
+/// A service that has been silent for this long may be evicted to make room for a new one.
 const SILENT_MS: i64 = 600_000;
 
-/// Watches every service that its signals name.
+/// Detects anomalies in every service that appears in the signals.
 ///
 /// It takes time as an argument and draws randomness from a seeded stream: the same signals and ticks give the same anomalies.
 #[derive(Clone, Debug)]
 pub struct Detector {
     settings: DetectionSettings,
     directory: Directory,
-    lost: LostSignals,
+    lost: UnattributedCounter,
     services: BTreeMap<ServiceId, ServiceState>,
     namespaces: BTreeMap<(ClusterName, String), BTreeSet<String>>,
     alerts: Alerts,
@@ -35,29 +35,28 @@ pub struct Detector {
     closed: Option<Timestamp>,
     active: Vec<Anomaly>,
     left_out: u64,
-    /// How late metrics usually come.
+    /// Median delay of metrics.
     late_ms: i64,
-    /// The greatest novelties of gauges without a meaning.
-    records: Records,
-    recent: Option<Recent>,
+    /// The highest recent novelties of unrecognised gauges.
+    records: NoveltyRecords,
+    recent: Option<CachedAttribution>,
 }
 
 /// The service of the last metric. Senders report many metrics at once, and those with the same resource belong to the same service.
 #[derive(Clone, Debug)]
-struct Recent {
+struct CachedAttribution {
     resource: Resource,
     at: Timestamp,
     service: ServiceId,
 }
 
 impl Detector {
-    /// A detector that has seen nothing.
     #[must_use]
     pub fn new(settings: DetectionSettings) -> Self {
         Self {
             settings,
             directory: Directory::default(),
-            lost: LostSignals::default(),
+            lost: UnattributedCounter::default(),
             services: BTreeMap::new(),
             namespaces: BTreeMap::new(),
             alerts: Alerts::default(),
@@ -66,55 +65,54 @@ impl Detector {
             active: Vec::new(),
             left_out: 0,
             late_ms: 0,
-            records: Records::default(),
+            records: NoveltyRecords::default(),
             recent: None,
         }
     }
 
-    /// Takes what a workload can be known by: signals that name it in any of these ways are its own from now on.
-    pub fn know(&mut self, names: WorkloadNames) {
+    /// Registers the names by which signals can identify a workload.
+    pub fn register_workload(&mut self, names: WorkloadNames) {
         self.recent = None;
-        self.directory.take(names);
+        self.directory.update(names);
     }
 
     /// The workload that a resource belongs to.
     ///
     /// # Errors
-    /// Why it cannot be said.
+    /// Returns the reason if no workload can be identified.
     pub fn resolve(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
         self.directory.resolve(resource)
     }
 
-    /// The workload that a signal is about, which need not be its sender's: collectors tell of others.
+    /// Returns the workload that a signal describes. This need not be the sender, because collectors report on other workloads.
     ///
     /// # Errors
-    /// Why it cannot be said.
+    /// Returns the reason if no workload can be identified.
     pub fn workload_of(&self, signal: &Signal) -> Result<ServiceId, Unattributed> {
         self.resolve(&subject(signal))
     }
 
-    /// True for a workload that the observer has told of.
+    /// Returns true if the observer has registered the workload.
     pub(crate) fn knows(&self, workload: &ServiceId) -> bool {
         self.directory.contains(workload)
     }
 
-    /// True for a service that signals were seen of.
     pub(crate) fn has_seen(&self, service: &ServiceId) -> bool {
         self.services.contains_key(service)
     }
 
     /// Signals that belonged to no workload, by sender and reason.
-    pub fn unattributed(&self) -> impl Iterator<Item = Lost> {
+    pub fn unattributed(&self) -> impl Iterator<Item = UnattributedSignals> {
         self.lost.all()
     }
 
-    /// Takes a signal. Values that are no number and points out of order are passed over; what belongs to no workload is counted.
+    /// Processes a signal. Ignores non-finite values and out-of-order points, and counts signals that belong to no workload.
     pub fn observe(&mut self, signal: &Signal) {
         let directory = &self.directory;
         if self.alerts.observe(signal, |resource| directory.resolve(resource).unwrap_or_else(|_| resource.service.clone())) {
             return;
         }
-        // Flows make the service graph, as spans do; the same calls are counted in full by the metrics.
+        // Flows are used only for the service graph. Metrics already count the same calls.
         if matches!(signal, Signal::Flow(_)) {
             return;
         }
@@ -136,7 +134,7 @@ impl Detector {
             Signal::Flow(_) => {}
         }
         if is_metric {
-            self.recent = Some(Recent { resource: kept.unwrap_or_else(|| resource.into_owned()), at, service });
+            self.recent = Some(CachedAttribution { resource: kept.unwrap_or_else(|| resource.into_owned()), at, service });
         }
     }
 
@@ -182,8 +180,7 @@ impl Detector {
         true
     }
 
-    /// Closes the window when an interval (less a fifth: reports come early and late) has passed, and returns every anomaly that is
-    /// breaching now. Within an interval the answer is the last one.
+    /// Closes the window and returns all active anomalies. If less than 80 % of an interval has passed, which allows for jitter, returns the previous result.
     pub fn tick(&mut self, now: Timestamp) -> Vec<Anomaly> {
         self.recent = None;
         let closed = *self.closed.get_or_insert(now);
@@ -192,21 +189,21 @@ impl Detector {
             return self.active.clone();
         }
         self.closed = Some(now);
-        self.judge_arrivals(now);
+        self.estimate_delays(now);
         let mut found = Vec::new();
         for state in self.services.values_mut() {
             found.append(&mut state.close(now, &self.settings, &mut self.records));
         }
-        self.active = found.into_iter().map(|f| self.named(f)).collect();
-        self.active.extend(self.alerts.tell(now, &self.services));
+        self.active = found.into_iter().map(|f| self.resolve_peer(f)).collect();
+        self.active.extend(self.alerts.anomalies(now, &self.services));
         self.active.clone()
     }
 
-    fn judge_arrivals(&mut self, now: Timestamp) {
+    fn estimate_delays(&mut self, now: Timestamp) {
         let delays: Vec<i64> = self.services.values_mut().filter_map(|state| state.arrival_mut().close(now)).collect();
         let Some(usual_ms) = median(delays) else { return };
         for state in self.services.values_mut() {
-            state.arrival_mut().judge(usual_ms, self.settings.interval_ms);
+            state.arrival_mut().estimate(usual_ms, self.settings.interval_ms);
         }
         let metrics = self.services.values().map(ServiceState::arrival).filter(|arrival| arrival.has_metrics());
         self.late_ms = median(metrics.map(Arrival::late_ms).collect()).unwrap_or(0);
@@ -219,21 +216,19 @@ impl Detector {
         median(intervals).unwrap_or(self.settings.interval_ms)
     }
 
-    /// Up to when the metrics that have come by `now` speak: `now`, unless they usually come late. What is compared with them is to be
-    /// taken as of then; what happened later cannot be judged yet.
+    /// Returns `now` minus the usual delay of metrics. Compare metrics with other data as of this time, because they do not show later events yet.
     #[must_use]
     pub const fn seen_until(&self, now: Timestamp) -> Timestamp {
         now.plus_ms(-self.late_ms)
     }
 
-    fn named(&self, found: Found) -> Anomaly {
-        let Found { anomaly, peer_name } = found;
+    fn resolve_peer(&self, found: Detection) -> Anomaly {
+        let Detection { anomaly, peer_name } = found;
         let peer = peer_name.map(|name| self.callee(&anomaly.service, &name));
         Anomaly { peer, ..anomaly }
     }
 
-    /// The service that a caller means: a workload that the directory knows, else `name`, `name.namespace` or `namespace/name`; of its own
-    /// namespace before others. Hosts outside the cluster belong to no namespace.
+    /// Resolves the name that a caller uses for its callee. Tries the directory, then the forms `name`, `name.namespace` and `namespace/name`, preferring the caller's namespace. Hosts outside the cluster get no namespace.
     #[must_use]
     pub fn callee(&self, caller: &ServiceId, text: &str) -> ServiceId {
         if let Some(workload) = self.directory.callee(caller, text) {
@@ -254,7 +249,7 @@ impl Detector {
         if is_within { of(namespace, name) } else { of("", text) }
     }
 
-    /// The latest figures of a service; of an unknown one all empty.
+    /// Returns the latest readings of a service. They are empty if the service is unknown.
     #[must_use]
     pub fn readings(&self, service: &ServiceId, now: Timestamp) -> Readings {
         self.services.get(service).map_or_else(Readings::default, |s| s.readings(now, &self.settings, self.changes.revision(service)))
@@ -268,8 +263,8 @@ impl Detector {
 
     /// Returns the services that report the requests that they serve, and for which the detector would report unusual values.
     #[must_use]
-    pub fn vouching(&self, now: Timestamp) -> BTreeSet<ServiceId> {
-        self.services.iter().filter(|(_, state)| state.vouches(now, &self.settings)).map(|(service, _)| service.clone()).collect()
+    pub fn monitored_services(&self, now: Timestamp) -> BTreeSet<ServiceId> {
+        self.services.iter().filter(|(_, state)| state.is_monitored(now, &self.settings)).map(|(service, _)| service.clone()).collect()
     }
 
     /// Returns the highest burn rate of a service's error budgets, as a multiple of the rate that the objective allows. The values come
@@ -296,19 +291,18 @@ impl Detector {
         self.services.keys()
     }
 
-    /// Use of a service over the long window: what rightsizing is computed from.
+    /// Returns a service's resource usage over the long window, for rightsizing.
     #[must_use]
     pub fn long_window_use(&self, service: &ServiceId) -> Option<UseSummary> {
         self.services.get(service)?.long_window_use()
     }
 
-    /// Counts how long a service has been measured to get no requests, up to the last tick. It is measured while as many pods as it should
-    /// have, `replicas`, report theirs.
+    /// Returns how long a service has had no requests, up to the last tick. Time counts only while `replicas` pods report their requests.
     pub fn idleness(&mut self, service: &ServiceId, replicas: u32) -> Option<Idleness> {
         Some(self.services.get_mut(service)?.idleness(replicas, self.closed?, &self.settings))
     }
 
-    /// Points left out because a bound was reached.
+    /// Returns the number of points dropped because a limit was reached.
     #[must_use]
     pub fn left_out(&self) -> u64 {
         self.left_out + self.alerts.left_out + self.services.values().map(|s| s.left_out).sum::<u64>()

@@ -1,4 +1,4 @@
-//! Counts by bucket: what histograms of several pods and windows are added up in.
+//! Bucket counts, used to sum the histograms of several pods and windows.
 
 /// A distribution as (upper bound, count), ascending; the last bound may be infinite.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -8,7 +8,7 @@ pub struct Distribution {
 }
 
 impl Distribution {
-    /// Bound on buckets: senders with ever new bounds are merged into the nearest.
+    /// Maximum number of buckets. Further bounds are merged into a neighbouring bucket.
     const BUCKETS_MAX: usize = 512;
 
     /// A histogram's buckets: `counts` has one more than `bounds`, the overflow.
@@ -20,13 +20,13 @@ impl Distribution {
         all
     }
 
-    /// What a histogram has more than it had before, whose bounds may have been others; `None` when it has less somewhere.
+    /// Subtracts an earlier histogram, which may have other bounds. Returns `None` if any count decreased.
     ///
-    /// Only where it is known how many observations lay below a bound before, the difference is parted there.
+    /// The result has only those bounds for which the earlier cumulative count is known.
     pub fn added(bounds: &[f64], counts: &[u64], bounds_before: &[f64], counts_before: &[u64]) -> Option<Self> {
         let mut added = Self::default();
         let (mut now, mut parted) = (0_u64, 0_u64);
-        let mut before = Below { bounds: bounds_before, counts: counts_before, next: 0, count: 0 };
+        let mut before = BucketCursor { bounds: bounds_before, counts: counts_before, next: 0, count: 0 };
         for (i, count) in counts.iter().enumerate() {
             now = now.saturating_add(*count);
             let upper = bounds.get(i).copied().unwrap_or(f64::INFINITY);
@@ -38,7 +38,6 @@ impl Distribution {
         Some(added)
     }
 
-    /// Observations in it.
     #[cfg(test)]
     #[must_use]
     pub const fn count(&self) -> u64 {
@@ -73,7 +72,7 @@ impl Distribution {
         }
     }
 
-    /// The quantile, by linear interpolation within its bucket; in the overflow bucket its lower bound (no more is known).
+    /// Returns a quantile, interpolated linearly within its bucket. For the overflow bucket, returns the lower bound.
     #[must_use]
     pub fn quantile(&self, q: f64) -> Option<f64> {
         if self.count == 0 {
@@ -99,17 +98,17 @@ impl Distribution {
 }
 
 /// Walks through an earlier histogram from the lowest bound up.
-struct Below<'a> {
+struct BucketCursor<'a> {
     bounds: &'a [f64],
     counts: &'a [u64],
     next: usize,
     count: u64,
 }
 
-impl Below<'_> {
-    /// Observations of at most `upper`, when its buckets say it: at one of their bounds, or within one that is empty.
+impl BucketCursor<'_> {
+    /// Returns the number of observations up to `upper`. It is known only at a bucket bound or within an empty bucket.
     fn below(&mut self, upper: f64) -> Option<u64> {
-        // Bounds of another scale are the same powers, computed anew.
+        // Allow for rounding, because a rescaled histogram recomputes the same bounds.
         let reach = upper + upper.abs() * 1e-9;
         while self.next < self.counts.len() && self.bounds.get(self.next).copied().unwrap_or(f64::INFINITY) <= reach {
             self.count = self.count.saturating_add(self.counts[self.next]);
@@ -138,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn overflow_empty_and_nonsense() {
+    fn handles_overflow_empty_and_nan() {
         let mut d = Distribution::default();
         assert_eq!(d.quantile(0.5), None);
         d.add(f64::NAN, 3);

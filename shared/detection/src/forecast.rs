@@ -1,48 +1,47 @@
-//! When a bound will be reached: a robust line through recent points.
+//! Fits a robust line through recent points, to forecast when a limit will be reached.
 //!
 //! Slope: the median of all pairwise slopes (H. Theil, 1950; P. K. Sen, "Estimates of the regression coefficient based on Kendall's
-//! tau", JASA 63, 1968), which bears 29 % of wild points; its lower confidence bound is Sen's, by rank.
+//! tau", JASA 63, 1968), which tolerates 29 % of outliers; its lower confidence bound is Sen's, by rank.
 
 use crate::baseline::{MAD_TO_SIGMA, median};
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-/// Points that a line needs.
 const POINTS_MIN: usize = 6;
-/// Points looked at, spread evenly over what is given (pairs grow with the square).
+/// Longer inputs are sampled evenly, because the number of pairs grows quadratically.
 const POINTS_MAX: usize = 48;
-/// Normal quantile of the slope's one-sided bound (90 %). Callers ask for a least change besides, so it may be quick to speak.
+/// Normal quantile of the slope's one-sided 90 % bound. It can be lenient because callers also require a minimum change.
 const Z: f64 = 1.28;
-/// The lengths of the past looked at, in points: the short one sees a fast change soon, the long one a slow change at all.
-const PASTS: [usize; 3] = [6, 24, 96];
+/// Lookback lengths in points. The short one detects fast changes early, and the long one detects slow changes.
+const LOOKBACKS: [usize; 3] = [6, 24, 96];
 
-/// Deviations of single points that a change must exceed (the ends of a line through six are known to about 1.4 of them).
+/// Minimum change, in standard deviations of a point. The ends of a line through six points have an error of about 1.4.
 const DEPTH_SIGMA: f64 = 6.0;
 
 /// Maximum share of a change that a single step may have. A larger step is a jump to another level, which does not continue.
-const STEP: f64 = 0.7;
+const STEP_SHARE_MAX: f64 = 0.7;
 
-/// A change goes on while it keeps this share of its pace over so many points.
-const PACE: f64 = 0.33;
-const STRETCH: usize = 6;
+/// A trend continues while it keeps this share of its slope over `TREND_POINTS` points.
+const SLOPE_SHARE_MIN: f64 = 0.33;
+const TREND_POINTS: usize = 6;
 
 /// A line's slope, per second.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct Slope {
-    /// The most likely.
+    /// Median estimate.
     pub per_s: f64,
-    /// With 90 % at least this.
+    /// Lower 90 % confidence bound.
     pub low_per_s: f64,
-    /// With 90 % at most this.
+    /// Upper 90 % confidence bound.
     pub high_per_s: f64,
 }
 
-/// The slope of some points; `None` when there are too few, or all at one time.
+/// Returns `None` if there are too few points, or if all have the same timestamp.
 #[must_use]
 pub fn slope(points: impl ExactSizeIterator<Item = (Timestamp, f64)>) -> Option<Slope> {
     let len = points.len();
     let stride = len.div_ceil(POINTS_MAX).max(1);
-    // Counted from the newest, so that the newest is always in it.
+    // Sample from the end, so that the newest point is always included.
     let points: Vec<_> =
         points.enumerate().filter(|(i, p)| (len - 1 - i).is_multiple_of(stride) && p.1.is_finite()).map(|(_, p)| p).collect();
     if points.len() < POINTS_MIN {
@@ -66,18 +65,18 @@ pub fn slope(points: impl ExactSizeIterator<Item = (Timestamp, f64)>) -> Option<
     Some(Slope { per_s, low_per_s: slopes[low], high_per_s: slopes[high] })
 }
 
-/// A change that is sure.
+/// A statistically significant change.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct Trend {
-    /// How fast, per second; positive.
+    /// Absolute slope per second.
     pub per_s: f64,
-    /// Since when without a rest.
+    /// Start of the uninterrupted trend.
     pub since: Timestamp,
 }
 
-/// The steepest fall of recent points that is sure and at least `least` deep over the points it is seen in.
+/// Returns the steepest significant fall of the recent points that amounts to at least `least`.
 #[must_use]
-pub fn sure_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
+pub fn significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
     let noise = noise(points);
     let fall = |past: usize| {
         let recent = points.range(points.len().saturating_sub(past)..);
@@ -86,25 +85,25 @@ pub fn sure_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Tren
         let slope = slope(recent.clone().copied())?;
         let depth = -slope.per_s * span_s;
         let steepest = recent.clone().zip(recent.skip(1)).map(|(a, b)| a.1 - b.1).fold(0.0, f64::max);
-        (slope.high_per_s < 0.0 && depth >= least && depth >= DEPTH_SIGMA * noise && steepest < STEP * depth).then_some(-slope.per_s)
+        (slope.high_per_s < 0.0 && depth >= least && depth >= DEPTH_SIGMA * noise && steepest < STEP_SHARE_MAX * depth).then_some(-slope.per_s)
     };
-    let per_s = PASTS.into_iter().filter_map(fall).reduce(f64::max)?;
+    let per_s = LOOKBACKS.into_iter().filter_map(fall).reduce(f64::max)?;
     Some(Trend { per_s, since: since(points, per_s).or(points.back().map(|p| p.0))? })
 }
 
-/// Back from the newest point: the first from which on the points fell at the line's pace, without a rest.
+/// Returns the earliest time from which the points have fallen without interruption.
 fn since(points: &VecDeque<(Timestamp, f64)>, per_s: f64) -> Option<Timestamp> {
     let falls = |i: &usize| {
-        let ((then, before), (at, value)) = (points[i - STRETCH], points[*i]);
-        before - value >= PACE * per_s * at.since_ms(then) as f64 / 1_000.0
+        let ((then, before), (at, value)) = (points[i - TREND_POINTS], points[*i]);
+        before - value >= SLOPE_SHARE_MIN * per_s * at.since_ms(then) as f64 / 1_000.0
     };
-    let first = (STRETCH..points.len()).rev().take_while(falls).last()?;
+    let first = (TREND_POINTS..points.len()).rev().take_while(falls).last()?;
     Some(points[first].0)
 }
 
-/// Deviation of single points, from the steps between neighbours: a steady slope adds nothing to it, nor does the start of one.
+/// Estimates the standard deviation of a point from the differences between neighbours, so that a trend or its onset does not inflate it.
 fn noise(points: &VecDeque<(Timestamp, f64)>) -> f64 {
-    let recent = points.range(points.len().saturating_sub(PASTS[2])..);
+    let recent = points.range(points.len().saturating_sub(LOOKBACKS[2])..);
     let mut steps: Vec<f64> = recent.clone().zip(recent.skip(1)).map(|(a, b)| b.1 - a.1).collect();
     let Some(centre) = median(&mut steps) else { return 0.0 };
     steps.iter_mut().for_each(|s| *s = (*s - centre).abs());
@@ -112,11 +111,11 @@ fn noise(points: &VecDeque<(Timestamp, f64)>) -> f64 {
     MAD_TO_SIGMA * median(&mut steps).unwrap_or(0.0) / std::f64::consts::SQRT_2 * widen
 }
 
-/// As [`sure_fall`], upwards.
+/// As [`significant_fall`], upwards.
 #[must_use]
-pub fn sure_rise(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
-    let turned = points.range(points.len().saturating_sub(PASTS[2])..).map(|(at, v)| (*at, -v)).collect();
-    sure_fall(&turned, least)
+pub fn significant_rise(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
+    let turned = points.range(points.len().saturating_sub(LOOKBACKS[2])..).map(|(at, v)| (*at, -v)).collect();
+    significant_fall(&turned, least)
 }
 
 #[cfg(test)]
@@ -128,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_with_wild_points_keeps_its_slope() {
+    fn slope_is_robust_to_outliers() {
         let points = line(40, |i| if i % 7 == 3 { 1e9 } else { 100.0 - 10.0 * i as f64 });
         let slope = slope(points.into_iter()).unwrap();
         assert!((slope.per_s + 2.0).abs() < 0.01, "{slope:?}");
@@ -136,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn noise_has_no_sure_slope() {
+    fn noise_has_no_significant_slope() {
         let points = line(40, |i| ((i * 7919) % 13) as f64);
         let slope = slope(points.into_iter()).unwrap();
         assert!(slope.low_per_s <= 0.0 && slope.high_per_s >= 0.0, "{slope:?}");
@@ -145,23 +144,23 @@ mod tests {
     #[test]
     fn a_fall_is_seen_within_a_few_points_of_its_start() {
         let points: VecDeque<_> = line(60, |i| if i < 56 { 1_000.0 } else { 1_000.0 - 10.0 * (i - 55) as f64 }).into();
-        let fall = sure_fall(&points, 10.0).unwrap();
+        let fall = significant_fall(&points, 10.0).unwrap();
         assert!(fall.per_s > 1.0 && (54..=57).contains(&(fall.since.0 / 5_000)), "{fall:?}");
         let noisy: VecDeque<_> = line(60, |i| 1_000.0 + ((i * 7919) % 5) as f64).into();
-        assert_eq!(sure_fall(&noisy, 10.0), None);
-        assert_eq!(sure_rise(&points, 10.0), None);
+        assert_eq!(significant_fall(&noisy, 10.0), None);
+        assert_eq!(significant_rise(&points, 10.0), None);
     }
 
     #[test]
-    fn a_jump_to_another_level_does_not_go_on() {
+    fn level_shift_is_not_a_trend() {
         for after in 1..30 {
             let points: VecDeque<_> = line(60, |i| if i < 60 - after { 0.45 } else { 0.98 } + 0.001 * ((i * 7919) % 5) as f64).into();
-            assert_eq!(sure_rise(&points, 0.02), None, "{after} points after it");
+            assert_eq!(significant_rise(&points, 0.02), None, "{after} points after it");
         }
     }
 
     #[test]
-    fn too_little_says_nothing() {
+    fn needs_enough_finite_points() {
         assert_eq!(slope(line(5, |i| i as f64).into_iter()), None);
         assert_eq!(slope(line(20, |_| f64::NAN).into_iter()), None);
     }

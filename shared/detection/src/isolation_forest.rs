@@ -23,15 +23,15 @@ struct Node {
     left: u32,
 }
 
-/// Stands where a node is about to be grown.
+/// Placeholder for a node that has not been built yet.
 const UNGROWN: Node = Node { feature: LEAF, value: 0.0, left: 0 };
 
-/// What trees are grown from.
+/// Training data.
 struct Rows {
-    /// Row after row.
+    /// Values in row-major order.
     flat: Vec<f32>,
     features: usize,
-    /// Average path length by number of rows: every leaf needs one, and it has a logarithm in it.
+    /// Average path length by number of rows, precomputed to avoid a logarithm per leaf.
     paths: Vec<f32>,
 }
 
@@ -48,7 +48,7 @@ impl Rows {
             let (mut low, mut high) = (f32::INFINITY, f32::NEG_INFINITY);
             for row in rows {
                 let value = self.value(*row, feature);
-                // Not `min` and `max`: those mind numbers that are none, of which there are none here, and that takes time.
+                // Faster than `min` and `max`, which handle NaN. There is no NaN here.
                 low = if value < low { value } else { low };
                 high = if value > high { value } else { high };
             }
@@ -57,8 +57,7 @@ impl Rows {
         Some((feature, low + (high - low) * unit(rng)))
     }
 
-    /// Puts the rows at or below the cut first; gives how many these are. Every row is swapped, needed or not: a branch on random data is
-    /// guessed wrong every other time, which costs more.
+    /// Moves the rows at or below the cut to the front and returns their number. Swapping every row is cheaper than a branch that is mispredicted half of the time.
     fn partition(&self, rows: &mut [u32], feature: usize, cut: f32) -> usize {
         let mut split = 0;
         for i in 0..rows.len() {
@@ -70,7 +69,6 @@ impl Rows {
     }
 }
 
-/// A grown forest.
 #[derive(Clone, Debug)]
 pub struct IsolationForest {
     nodes: Vec<Node>,
@@ -92,7 +90,7 @@ fn average_path(n: usize) -> f32 {
     }
 }
 
-/// A number below `bound`, evenly (multiply and shift; its bias is below 2^-32 × bound).
+/// Returns a uniform number below `bound` by multiply and shift. The bias is below 2^-32 × bound.
 fn below(rng: &mut ChaCha8Rng, bound: usize) -> usize {
     ((u64::from(rng.next_u32()) * bound as u64) >> 32) as usize
 }
@@ -102,8 +100,7 @@ fn unit(rng: &mut ChaCha8Rng) -> f32 {
 }
 
 impl IsolationForest {
-    /// Grows a forest from rows of equal length. Values that are no number count as 0. `None` for fewer than two rows, or rows
-    /// of unequal or no length.
+    /// Fits a forest, treating non-finite values as 0. Returns `None` if there are fewer than two rows, or if the rows are empty or differ in length.
     #[must_use]
     pub fn fit<R: AsRef<[f32]>>(rows: &[R], seed: u64) -> Option<Self> {
         let features = rows.first()?.as_ref().len();
@@ -114,7 +111,7 @@ impl IsolationForest {
         let sample = SUBSAMPLE.min(rows.len());
         let height = (sample as f32).log2().ceil() as u32;
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        // A tree of `sample` leaves has that many cuts less one.
+        // A tree with `sample` leaves has `sample - 1` inner nodes.
         let nodes = Vec::with_capacity(TREES * 2 * sample);
         let mut forest = Self { nodes, roots: Vec::with_capacity(TREES), normal_path: average_path(sample), features };
         let rows_of = Rows { flat, features, paths: (0..=sample).map(average_path).collect() };
@@ -221,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn strange_rows_do_no_harm() {
+    fn handles_invalid_rows() {
         assert!(IsolationForest::fit::<[f32; 2]>(&[], 1).is_none());
         assert!(IsolationForest::fit(&[vec![1.0], vec![1.0, 2.0]], 1).is_none());
         let same = IsolationForest::fit(&[[1.0_f32, 2.0]; 40], 1).unwrap();

@@ -1,4 +1,4 @@
-//! A service's features, judged together by an Isolation Forest of its own.
+//! Scores the features of a service together, with one Isolation Forest per service.
 
 use crate::isolation_forest::IsolationForest;
 use crate::settings::DetectionSettings;
@@ -14,14 +14,13 @@ pub(crate) type Features = [f32; 7];
 const ROWS_MIN: usize = 64;
 /// Windows kept (two subsamples' worth).
 const ROWS_MAX: usize = 512;
-/// Windows between two forests.
+/// Number of windows between refits.
 const REFIT_EVERY: u64 = 120;
-/// Liu et al.: scores well above 0.5 are anomalies; a calm service's top 5 % are not, whatever the quantile says.
+/// Lower bound on the threshold. Anomalies score well above 0.5 (Liu et al.), which the top 5 % of a calm service do not.
 const SCORE_MIN: f32 = 0.62;
 
-/// What it says of the present window.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub(crate) struct Unusual {
+pub(crate) struct JointAnomaly {
     pub score: f32,
     pub threshold: f32,
     pub onset: Timestamp,
@@ -30,7 +29,7 @@ pub(crate) struct Unusual {
 
 /// The forest of one service and the reservoir that it is grown from.
 #[derive(Clone, Debug)]
-pub(crate) struct Joint {
+pub(crate) struct JointDetector {
     rows: Vec<Features>,
     seen: u64,
     forest: Option<(IsolationForest, f32)>,
@@ -41,7 +40,7 @@ pub(crate) struct Joint {
     last: Option<(f32, f32)>,
 }
 
-impl Joint {
+impl JointDetector {
     pub fn new(seed: u64) -> Self {
         Self {
             rows: Vec::new(),
@@ -55,12 +54,11 @@ impl Joint {
         }
     }
 
-    /// Takes a window. `quiet`: no other detector suspects the service; only then does the window teach, and only then is
-    /// "jointly unusual" news.
-    pub fn observe(&mut self, at: Timestamp, row: Features, quiet: bool, settings: &DetectionSettings) -> Option<Unusual> {
+    /// Scores a window. `quiet` means that no other detector suspects the service. Only quiet windows are used for training or reported.
+    pub fn observe(&mut self, at: Timestamp, row: Features, quiet: bool, settings: &DetectionSettings) -> Option<JointAnomaly> {
         let judged = self.forest.as_ref().map(|(forest, threshold)| (forest.score(&row), threshold.max(SCORE_MIN)));
         let breach = quiet && judged.is_some_and(|(score, threshold)| score >= threshold);
-        // One window more than the baselines ask for: the weakest witness speaks last.
+        // Require one more window than the baselines do, because this is the weakest evidence.
         let active = self.gate.step(breach, at, settings.persistence + 1);
         if breach {
             self.last = judged;
@@ -77,10 +75,10 @@ impl Joint {
             });
         }
         let (score, threshold) = self.last.filter(|_| active && quiet)?;
-        Some(Unusual { score, threshold, onset: self.gate.onset(), last_seen: self.gate.last_seen() })
+        Some(JointAnomaly { score, threshold, onset: self.gate.onset(), last_seen: self.gate.last_seen() })
     }
 
-    /// Reservoir sampling with a bias to the recent: every window comes in, a random one leaves.
+    /// Reservoir sampling biased towards recent data: each new window replaces a random one.
     fn keep(&mut self, row: Features) {
         self.seen += 1;
         if self.rows.len() < ROWS_MAX {
@@ -97,9 +95,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_combination_never_seen_is_unusual_though_each_value_is_not() {
+    fn detects_unusual_combination_of_usual_values() {
         let settings = DetectionSettings::default();
-        let mut joint = Joint::new(3);
+        let mut joint = JointDetector::new(3);
         let mut rng = ChaCha8Rng::seed_from_u64(9);
         let mut unit = || (rng.next_u32() >> 8) as f32 / (1u32 << 24) as f32;
         let mut flagged = 0;
@@ -113,6 +111,6 @@ mod tests {
         let odd = [0.02, 1.05, 0.0, 0.0, 0.9, 0.0, 1.05];
         let found = (600..608).filter_map(|i| joint.observe(Timestamp(i * 5_000), odd, true, &settings)).next();
         assert!(found.is_some(), "no load, yet slow");
-        assert!(joint.observe(Timestamp(609 * 5_000), odd, false, &settings).is_none(), "others saw it: no news");
+        assert!(joint.observe(Timestamp(609 * 5_000), odd, false, &settings).is_none(), "another detector reports it");
     }
 }

@@ -1,23 +1,22 @@
 //! Detection: from telemetry to anomalies ([`Detector`]), from anomalies to incidents ([`Correlator`]).
 //!
-//! Pure: time comes as an argument, randomness from a seeded ChaCha stream; nothing here reads a clock, waits or does I/O. Whatever
-//! arrives is borne: values that are no number, points out of order, gaps, resets, senders without bound.
+//! The crate is pure: time is an argument, randomness comes from a seeded ChaCha stream, and nothing waits or does I/O. It tolerates non-finite values, out-of-order points, gaps, resets and any number of senders.
 //!
 //! | part | method |
 //! |---|---|
 //! | `exporters` | Prometheus samples: histograms built from their buckets, pairs of servers counted once |
-//! | `directory` | whose signal is it: from every name of a program to its workload |
-//! | `measure` | what does it measure: from every emitter's names and units to a short list |
-//! | `cadence` | how often it comes: staleness and persistence are counted in intervals |
+//! | `directory` | attributes signals to workloads |
+//! | `measure` | maps the names and units of all emitters to a short list of measures |
+//! | `cadence` | estimates reporting intervals, in which staleness and persistence are counted |
 //! | `baseline` | exponentially weighted mean and variance for uneven sampling, clipped residuals, median/MAD start |
 //! | `seasonal` | swings of load that recur at the same time of the day |
 //! | `suppress` | consecutive-breach persistence with hysteresis |
 //! | `forecast` | Theil–Sen line to a bound |
 //! | `isolation_forest`, `joint` | Isolation Forest (Liu, Ting, Zhou 2008) over a service's features |
-//! | `stream` | novelty of levels, envelope and calendar residual against covers of what was visited, for one series of any kind |
-//! | `service` | which measure makes which series and symptom |
-//! | `alerts` | what the user's own rules tell of, until it is resolved |
-//! | `idleness` | time measured without a request; gaps, resets and pods that go are no zeros |
+//! | `stream` | nearest-neighbour novelty of the levels, envelope and calendar residual of any series |
+//! | `service` | derives series and symptoms from measures |
+//! | `alerts` | tracks the user's own alerts until they are resolved |
+//! | `idleness` | measures time without requests; missing data never counts as idle |
 //! | `correlate` | one incident per cause, along the service graph |
 //!
 //! Each file names the source of its method.
@@ -25,7 +24,7 @@
 mod alerts;
 mod baseline;
 mod cadence;
-mod called;
+mod call_edges;
 mod changes;
 mod correlate;
 mod counter;
@@ -50,7 +49,7 @@ mod use_summary;
 pub use baseline::Baseline;
 pub use correlate::{CorrelationSettings, Correlator, IncidentEvent};
 pub use detector::Detector;
-pub use directory::{Directory, Lost, Unattributed};
+pub use directory::{Directory, UnattributedSignals, Unattributed};
 pub use idleness::Idleness;
 pub use isolation_forest::IsolationForest;
 pub use series::SeriesView;

@@ -1,37 +1,37 @@
-//! One series of one sender, counted by each of its processes: workers that were forked share all but the time they began.
+//! Keeps one counter per process for a series. Forked workers differ only in their start time.
 
-use crate::counter::{Counter, Increment, begun};
-use crate::idleness::{Growth, Stretch};
+use crate::counter::{Counter, Increment, start_time};
+use crate::idleness::{Growth, ReportRun};
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
-/// Processes told apart; the one that has been silent for longest makes room.
+/// At this limit, the process that has been silent longest is evicted.
 const PROCESSES_MAX: usize = 64;
 
-/// Differences remembered, so that one which is sent again is not counted again.
+/// Number of deltas that are remembered to detect duplicates.
 const DIFFERENCES_MAX: usize = 32;
 
 /// The counters of one series.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Processes {
     counters: Vec<Counter>,
-    /// Start and end of the latest differences.
+    /// Start and end of the latest deltas.
     differences: VecDeque<(Timestamp, Timestamp)>,
 }
 
 impl Processes {
-    /// Takes a point to the counter of its process: what was added, and whether anything was. `sibling` as for [`Counter::advance`].
+    /// Passes a point to the counter of its process. See [`Counter::advance`] for `sibling`.
     pub(crate) fn advance(&mut self, at: Timestamp, value: &MetricValue, sibling: Option<Timestamp>) -> (Option<Increment>, Growth) {
         if self.is_repeated(at, value) {
             return (None, Growth::None);
         }
-        let place = match begun(at, value) {
-            Some(begun) => self.place(begun),
+        let place = match start_time(at, value) {
+            Some(begun) => self.find_process(begun),
             None => self.latest(|_| true),
         };
-        // Of a further process it is not known when it served what it has counted.
+        // For an additional process, it is unknown when the counted requests were served.
         let sibling = sibling.filter(|_| place.is_some() || self.counters.is_empty());
         let place = place.unwrap_or_else(|| self.begin());
         let counter = &mut self.counters[place];
@@ -55,9 +55,9 @@ impl Processes {
         false
     }
 
-    /// The process that began then; else the last of those that had ended before, which it replaces.
-    fn place(&self, begun: Timestamp) -> Option<usize> {
-        let same = self.counters.iter().position(|c| c.begun() == Some(begun));
+    /// Finds the process with this start time, or else its predecessor: the latest one that stopped reporting before then.
+    fn find_process(&self, begun: Timestamp) -> Option<usize> {
+        let same = self.counters.iter().position(|c| c.start_time() == Some(begun));
         same.or_else(|| self.latest(|c| c.last_at().is_some_and(|last| last <= begun)))
     }
 
@@ -75,11 +75,11 @@ impl Processes {
         (0..self.counters.len()).filter(|n| which(&self.counters[*n])).min_by_key(|n| Reverse(self.counters[*n].last_at()))
     }
 
-    /// What all of them have reported. One that has ended while others go on is not waited for.
-    pub(crate) fn reports(&self) -> Option<Stretch> {
+    /// Returns the time that all processes have reported, ignoring those that have stopped.
+    pub(crate) fn reports(&self) -> Option<ReportRun> {
         let all = || self.counters.iter().filter_map(Counter::reports);
         let newest = all().map(|reports| reports.until()).max()?;
-        all().filter(|reports| reports.is_current(newest)).reduce(Stretch::common)
+        all().filter(|reports| reports.is_current(newest)).reduce(ReportRun::common)
     }
 }
 
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn differences_of_several_workers_are_all_taken_and_repeated_ones_once() {
+    fn counts_each_delta_once() {
         let mut workers = Processes::default();
         let mut added = 0.0;
         for (at_s, start_s) in [(60, 1), (63, 3), (120, 60), (123, 63), (123, 63), (60, 1)] {

@@ -1,16 +1,15 @@
-//! Swings that come back at the same time of the day: they are load, not trouble.
+//! Recognises load swings that recur at the same time of day.
 //!
-//! A sparse profile: per slot of the period, the deviation from the rolling baseline that was seen there, by cycle. A breach is excused
-//! when deviations like it were seen in the same slot of at least two earlier cycles. Used for load alone: a nightly failure stays one.
+//! A sparse profile stores the deviation from the rolling baseline for each slot of the period. A breach is ignored if the same slot had similar deviations in at least two earlier cycles. This applies only to load, so a nightly failure is still reported.
 
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// Slots per period (of a day: 5 minutes each).
 const SLOTS: i64 = 288;
-/// Earlier cycles that must have shown it.
+/// Number of earlier cycles that must have shown a deviation.
 const CYCLES_MIN: u32 = 2;
-/// How much larger than before it may be.
+/// Factor by which a deviation may exceed the earlier ones.
 const SLACK: f64 = 1.3;
 /// Weight of the newest cycle.
 const WEIGHT: f64 = 0.4;
@@ -31,7 +30,6 @@ pub struct Season {
 }
 
 impl Season {
-    /// A profile that knows nothing.
     #[must_use]
     pub fn new(period_ms: i64) -> Self {
         Self { period_ms: period_ms.max(SLOTS), slots: BTreeMap::new() }
@@ -43,7 +41,7 @@ impl Season {
 
     /// True when a deviation of this size has been seen at this time of earlier cycles.
     #[must_use]
-    pub fn excuses(&self, at: Timestamp, deviation: f64) -> bool {
+    pub fn expects(&self, at: Timestamp, deviation: f64) -> bool {
         let (cycle, slot) = self.place(at);
         self.slots.get(&slot).is_some_and(|s| {
             let earlier = s.cycles - u32::from(s.cycle == cycle);
@@ -51,7 +49,7 @@ impl Season {
         })
     }
 
-    /// Notes a deviation; `large` says whether it is worth a slot of its own.
+    /// Records a deviation. Only a `large` one creates a slot.
     pub fn note(&mut self, at: Timestamp, deviation: f64, large: bool) {
         let (cycle, slot) = self.place(at);
         if !deviation.is_finite() {
@@ -95,17 +93,17 @@ mod tests {
     const DAY: i64 = 86_400_000;
 
     #[test]
-    fn what_came_twice_at_this_hour_is_excused_the_third_time() {
+    fn expects_swing_after_two_cycles() {
         let mut season = Season::new(DAY);
         for day in 0..3 {
             let at = Timestamp(day * DAY + 7_200_000);
-            assert_eq!(season.excuses(at, 0.8), day >= 2, "day {day}");
-            assert!(!season.excuses(at, -0.8));
+            assert_eq!(season.expects(at, 0.8), day >= 2, "day {day}");
+            assert!(!season.expects(at, -0.8));
             season.note(at, 0.8, true);
         }
         let fourth = Timestamp(3 * DAY + 7_200_000);
-        assert!(season.excuses(fourth, 0.9));
-        assert!(!season.excuses(fourth, 2.0), "larger than ever before");
-        assert!(!season.excuses(Timestamp(3 * DAY + 14_400_000), 0.8), "another hour");
+        assert!(season.expects(fourth, 0.9));
+        assert!(!season.expects(fourth, 2.0), "larger than ever before");
+        assert!(!season.expects(Timestamp(3 * DAY + 14_400_000), 0.8), "another hour");
     }
 }

@@ -1,4 +1,4 @@
-//! One series: its history, its baseline, and when a value of it is a breach.
+//! A series with its history, baseline and breach detection.
 
 use crate::baseline::Baseline;
 use crate::cadence::Cadence;
@@ -10,31 +10,31 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// What a series shows: its scale, its least deviation, and how large a change must be to matter to a person.
+/// The kind of a series, which determines its scale, its minimum deviation and the smallest relevant change.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Figure {
-    /// 95th percentile, ms. Judged by its logarithm: latencies are skewed.
+pub(crate) enum SeriesKind {
+    /// 95th percentile in ms, on a log scale because latencies are skewed.
     LatencyMs,
-    /// Requests per second. By its logarithm.
+    /// Requests per second, on a log scale.
     RequestRate,
-    /// Failed of all, 0..1.
+    /// Share of failed requests, 0..1.
     ErrorRatio,
-    /// CPU used of the limit.
+    /// CPU usage as a share of the limit.
     CpuFraction,
-    /// Working set of the limit.
+    /// Working set as a share of the limit.
     MemoryFraction,
     /// Error records per window.
     ErrorLogs,
 }
 
-/// Points that a baseline remembers at least, and that a breach must last to become the norm, however rarely they come.
+/// Minimum number of points that a baseline covers, and that a breach must last before it becomes the new level.
 const POINTS_MIN: i64 = 8;
-/// Keeps the logarithm of a rate of nothing finite, in requests per second.
+/// Added to a rate, in requests per second, so that the logarithm of zero is finite.
 const RATE_OFFSET: f64 = 0.1;
-/// The share of requests that must fail beyond the usual one to matter. A queue that is full for a moment sheds about as much.
-const ERRORS_MATTER: f64 = 0.02;
+/// Smallest relevant increase of the error ratio. A briefly full queue sheds about this share.
+const ERROR_INCREASE_MIN: f64 = 0.02;
 
-impl Figure {
+impl SeriesKind {
     fn scaled(self, value: f64) -> f64 {
         match self {
             Self::LatencyMs => value.max(0.01).ln(),
@@ -51,15 +51,15 @@ impl Figure {
         }
     }
 
-    /// The least standard deviation, in scaled units: what few points cannot show, and the noise of sampling `samples` requests.
+    /// Returns the minimum standard deviation in scaled units. It covers variation that a short history misses, and the sampling noise of `samples` requests.
     fn floor(self, expected: f64, samples: f64) -> f64 {
         let n = samples.max(1.0);
         match self {
-            // A p95 of n skewed values wavers by about 1/sqrt(n) in its logarithm.
+            // The logarithm of the p95 of n skewed values varies by about 1/sqrt(n).
             Self::LatencyMs => 0.12_f64.max(1.0 / n.sqrt()),
             Self::RequestRate => 0.10_f64.max(1.0 / n.sqrt()),
             Self::ErrorRatio => {
-                // Half a failure is added: none seen so far does not mean none ever.
+                // Add half a failure, so that the variance is not zero if none has been seen.
                 let p = ((expected * n + 0.5) / (n + 1.0)).clamp(0.0, 1.0);
                 0.004_f64.max((p * (1.0 - p) / n).sqrt())
             }
@@ -76,7 +76,7 @@ impl Figure {
             Self::LatencyMs => up && value > usual * 1.5 && value > usual + 20.0,
             Self::RequestRate if up => value > usual * 1.5 && value > usual + 1.0,
             Self::RequestRate => value < usual * 0.5 && usual > 1.0,
-            Self::ErrorRatio => up && value > usual + ERRORS_MATTER && value * samples >= 2.5,
+            Self::ErrorRatio => up && value > usual + ERROR_INCREASE_MIN && value * samples >= 2.5,
             Self::CpuFraction if up => value > usual * 1.5 && value > usual + 0.2,
             Self::CpuFraction => value < usual * 0.4 && usual > 0.1,
             Self::MemoryFraction => up && value > usual * 1.25 && value > usual + 0.15 && value > 0.6,
@@ -84,9 +84,9 @@ impl Figure {
         }
     }
 
-    /// Whether the change only just matters: it must last twice as long before it is told.
+    /// Returns true for a marginal change, which must last twice as long before it is reported.
     fn is_slight(self, value: f64, usual: f64) -> bool {
-        matches!(self, Self::ErrorRatio) && value < usual + 2.0 * ERRORS_MATTER
+        matches!(self, Self::ErrorRatio) && value < usual + 2.0 * ERROR_INCREASE_MIN
     }
 
     const fn is_load(self) -> bool {
@@ -97,13 +97,13 @@ impl Figure {
 /// A series as the dashboard and the monitor see it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SeriesView {
-    /// Metric name and what sets it apart.
+    /// Metric name and distinguishing attributes.
     pub name: String,
-    /// What a rise of it means.
+    /// The symptom that a rise indicates.
     pub symptom: Symptom,
     /// History, oldest first.
     pub points: Vec<(Timestamp, f64)>,
-    /// What is usual; `None` before the first point.
+    /// The baseline value, or `None` before the first point.
     pub expected: Option<f64>,
     /// The standard deviation, in the series' unit; `None` while the baseline is cold.
     pub sigma: Option<f64>,
@@ -111,7 +111,7 @@ pub struct SeriesView {
 
 /// A breach that has been confirmed.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Confirmed {
+pub(crate) struct ConfirmedBreach {
     pub symptom: Symptom,
     pub direction: Direction,
     pub score: f64,
@@ -127,7 +127,7 @@ pub(crate) struct Series {
     pub name: String,
     /// The callee, for series about calls to one.
     pub peer: Option<String>,
-    figure: Figure,
+    kind: SeriesKind,
     up: Symptom,
     down: Option<Symptom>,
     baseline: Baseline,
@@ -140,15 +140,15 @@ pub(crate) struct Series {
 }
 
 impl Series {
-    pub fn new(name: String, figure: Figure, up: Symptom, down: Option<Symptom>, peer: Option<&str>, settings: &DetectionSettings) -> Self {
+    pub fn new(name: String, kind: SeriesKind, up: Symptom, down: Option<Symptom>, peer: Option<&str>, settings: &DetectionSettings) -> Self {
         Self {
             name,
             peer: peer.map(str::to_owned),
-            figure,
+            kind,
             up,
             down,
             baseline: Baseline::new(settings.tau_ms(), settings.warmup_points, settings.warmup_ms),
-            season: figure.is_load().then(|| Season::new(settings.season_ms)),
+            season: kind.is_load().then(|| Season::new(settings.season_ms)),
             gate: Gate::default(),
             breach: None,
             history: VecDeque::new(),
@@ -157,7 +157,7 @@ impl Series {
         }
     }
 
-    /// Takes one window's value, made of `samples` observations.
+    /// Records the value of one window, which is based on `samples` observations.
     pub fn observe(&mut self, at: Timestamp, value: f64, samples: f64, settings: &DetectionSettings) {
         if !value.is_finite() || self.history.back().is_some_and(|(last, _)| at <= *last) {
             return;
@@ -169,15 +169,15 @@ impl Series {
         self.history.push_back((at, value));
         self.cadence.report(at);
         let every_ms = self.cadence.every_ms();
-        self.baseline.reach(every_ms.saturating_mul(POINTS_MIN));
+        self.baseline.extend_time_constant(every_ms.saturating_mul(POINTS_MIN));
 
-        let scaled = self.figure.scaled(value);
+        let scaled = self.kind.scaled(value);
         let centre = self.baseline.expected().unwrap_or(scaled);
-        let floor = self.figure.floor(self.usual(), samples);
-        let breach = self.judge(at, value, scaled, settings);
+        let floor = self.kind.floor(self.usual(), samples);
+        let breach = self.check_breach(at, value, scaled, settings);
         let strong = breach.is_some_and(|(_, score, ..)| score >= 2.0 * settings.threshold_sigma);
         let needed = match breach {
-            Some((_, _, value, usual)) if self.figure.is_slight(value, usual) => 2 * settings.persistence,
+            Some((_, _, value, usual)) if self.kind.is_slight(value, usual) => 2 * settings.persistence,
             _ if strong => settings.persistence.min(2),
             _ => settings.persistence,
         };
@@ -189,7 +189,7 @@ impl Series {
             let deviation = scaled - centre;
             season.note(at, deviation, deviation.abs() > 2.0 * self.baseline.sigma(floor));
         }
-        // While it is out of line it must not teach, or the fault becomes the norm; after long enough it is the new norm.
+        // Do not learn during a breach, or the fault would become the baseline. A long breach is accepted as the new level.
         let accepted =
             self.gate.is_active() && at.since_ms(self.gate.onset()) > settings.accept_after_ms.max(every_ms.saturating_mul(POINTS_MIN));
         if !self.gate.is_suspect() || accepted {
@@ -197,36 +197,36 @@ impl Series {
         }
     }
 
-    fn judge(&self, at: Timestamp, value: f64, scaled: f64, settings: &DetectionSettings) -> Option<(Direction, f64, f64, f64)> {
+    fn check_breach(&self, at: Timestamp, value: f64, scaled: f64, settings: &DetectionSettings) -> Option<(Direction, f64, f64, f64)> {
         if !self.baseline.is_warm() {
             return None;
         }
         let centre = self.baseline.expected()?;
-        let usual = self.figure.unscaled(centre);
+        let usual = self.kind.unscaled(centre);
         let deviation = scaled - centre;
         let direction = if deviation > 0.0 { Direction::Up } else { Direction::Down };
         if direction == Direction::Down && self.down.is_none() {
             return None;
         }
-        let score = deviation.abs() / self.baseline.sigma(self.figure.floor(usual, self.samples));
-        let out = score >= settings.threshold_sigma && self.figure.matters(value, usual, self.samples);
-        let excused = out && self.season.as_ref().is_some_and(|s| s.excuses(at, deviation));
+        let score = deviation.abs() / self.baseline.sigma(self.kind.floor(usual, self.samples));
+        let out = score >= settings.threshold_sigma && self.kind.matters(value, usual, self.samples);
+        let excused = out && self.season.as_ref().is_some_and(|s| s.expects(at, deviation));
         (out && !excused).then_some((direction, score, value, usual))
     }
 
-    /// True until its next points are missing: then its last says nothing of now.
+    /// Returns true until the series times out.
     pub fn is_recent(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        self.latest().is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.patience_ms(settings.stale_ms()))
+        self.latest().is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.timeout_ms(settings.stale_ms()))
     }
 
-    /// True while the next report of a slow sender is not due: what its last one said still holds.
+    /// Returns true while the last report of a slow sender is valid because the next is not overdue.
     pub fn still_holds(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
         self.is_slow(settings) && self.latest().is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.overdue_ms(0))
     }
 
     /// Returns true while reports arrive in time and the baseline is warm. Only then does the absence of an anomaly mean that nothing is
     /// wrong.
-    pub fn vouches(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
+    pub fn is_monitored(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
         let is_in_time = |at: Timestamp| now.since_ms(at) <= self.cadence.overdue_ms(settings.stale_ms());
         self.baseline.is_warm() && self.latest().is_some_and(|(at, _)| is_in_time(at))
     }
@@ -242,30 +242,30 @@ impl Series {
     }
 
     /// The breach, once confirmed and as long as it lasts.
-    pub fn confirmed(&self) -> Option<Confirmed> {
+    pub fn confirmed(&self) -> Option<ConfirmedBreach> {
         let (direction, score, value, expected) = self.breach.filter(|_| self.gate.is_active())?;
         let symptom = match direction {
             Direction::Up => self.up,
             Direction::Down => self.down?,
         };
-        Some(Confirmed { symptom, direction, score, value, expected, onset: self.gate.onset(), last_seen: self.gate.last_seen() })
+        Some(ConfirmedBreach { symptom, direction, score, value, expected, onset: self.gate.onset(), last_seen: self.gate.last_seen() })
     }
 
-    pub const fn figure(&self) -> Figure {
-        self.figure
+    pub const fn kind(&self) -> SeriesKind {
+        self.kind
     }
 
     pub fn is_suspect(&self) -> bool {
         self.gate.is_suspect()
     }
 
-    /// What is usual, in the series' unit.
+    /// Returns the baseline value in the series' unit.
     pub fn usual(&self) -> f64 {
-        self.baseline.expected().map_or(0.0, |e| self.figure.unscaled(e))
+        self.baseline.expected().map_or(0.0, |e| self.kind.unscaled(e))
     }
 
     pub fn usual_if_known(&self) -> Option<f64> {
-        self.baseline.expected().map(|e| self.figure.unscaled(e))
+        self.baseline.expected().map(|e| self.kind.unscaled(e))
     }
 
     pub fn latest(&self) -> Option<(Timestamp, f64)> {
@@ -279,11 +279,11 @@ impl Series {
     pub fn view(&self) -> SeriesView {
         let usual = self.usual();
         let sigma = self.baseline.is_warm().then(|| {
-            let sigma = self.baseline.sigma(self.figure.floor(usual, self.samples));
-            match self.figure {
+            let sigma = self.baseline.sigma(self.kind.floor(usual, self.samples));
+            match self.kind {
                 // First order: the deviation of a logarithm is relative.
-                Figure::LatencyMs => usual * sigma,
-                Figure::RequestRate => (usual + RATE_OFFSET) * sigma,
+                SeriesKind::LatencyMs => usual * sigma,
+                SeriesKind::RequestRate => (usual + RATE_OFFSET) * sigma,
                 _ => sigma,
             }
         });

@@ -1,4 +1,4 @@
-//! What detection is tuned by. Every length is event time.
+//! Detection settings. All durations are in event time.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,9 +14,9 @@ pub struct DetectionSettings {
     pub contamination: f64,
     /// Consecutive breaches until an anomaly is raised; two are enough when the score is twice the threshold.
     pub persistence: u32,
-    /// Windows that a baseline must have seen before it judges.
+    /// Minimum number of windows before a baseline is used.
     pub warmup_points: u32,
-    /// Time that a baseline must have seen before it judges.
+    /// Minimum time before a baseline is used.
     pub warmup_ms: i64,
     /// How often windows are evaluated.
     pub interval_ms: i64,
@@ -24,7 +24,7 @@ pub struct DetectionSettings {
     pub accept_after_ms: i64,
     /// How long a single event (OOM kill, restart, security finding) counts as present.
     pub event_hold_ms: i64,
-    /// How long fewer replicas than desired are borne (a rollout's own time).
+    /// How long fewer replicas than desired are tolerated, to allow for rollouts.
     pub replicas_patience_ms: i64,
     /// Seed of the Isolation Forests.
     pub seed: u64,
@@ -34,15 +34,15 @@ pub struct DetectionSettings {
     pub disk_horizon_s: f64,
     /// Memory that will reach its limit within this time is a finding.
     pub memory_horizon_s: f64,
-    /// Bound on services.
+    /// Maximum number of services.
     pub services_max: usize,
-    /// Bound on series (and on counters behind them) per service; further ones are counted and left out.
+    /// Maximum number of series, and of counters, per service. Further points are dropped and counted.
     pub series_max: usize,
     /// Points of history kept per series.
     pub history_max: usize,
     /// The window over which use is summarised for rightsizing.
     pub long_window_ms: i64,
-    /// Time measured without a request after which a service is idle, at the earliest.
+    /// Minimum measured time without requests before a service is idle.
     pub idle_window_ms: i64,
     /// Period over which recurring swings of load are learned.
     pub season_ms: i64,
@@ -76,7 +76,7 @@ impl Default for DetectionSettings {
 }
 
 impl DetectionSettings {
-    /// A point older than this says nothing of now.
+    /// Returns the age at which a point is stale.
     pub(crate) const fn stale_ms(&self) -> i64 {
         self.interval_ms * 4
     }

@@ -1,11 +1,11 @@
-//! From single breaches to an anomaly that lasts: consecutive-breach persistence with hysteresis.
+//! Raises an anomaly after consecutive breaches and clears it with hysteresis.
 
 use picket_core::time::Timestamp;
 
 /// Windows without a breach until an anomaly is over.
 const CLEAR_AFTER: u32 = 2;
 
-/// Counts consecutive breaches of one thing.
+/// Counts the consecutive breaches of one series or condition.
 #[derive(Clone, Debug, Default)]
 pub struct Gate {
     breaches: u32,
@@ -16,7 +16,7 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Takes one window. `needed` breaches in a row raise it; two windows without one end it. True while it is raised.
+    /// Records a window and returns whether the gate is active. `needed` consecutive breaches activate it, and two windows without one clear it.
     pub fn step(&mut self, breach: bool, at: Timestamp, needed: u32) -> bool {
         if breach {
             if self.breaches == 0 && !self.active {
@@ -36,7 +36,6 @@ impl Gate {
         self.active
     }
 
-    /// True while raised.
     #[must_use]
     pub const fn is_active(&self) -> bool {
         self.active
@@ -48,7 +47,7 @@ impl Gate {
         self.active || self.breaches > 0
     }
 
-    /// The first breach of the present row.
+    /// Returns the time of the first breach of the current run.
     #[must_use]
     pub const fn onset(&self) -> Timestamp {
         self.onset
@@ -66,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flapping_never_raises_and_a_row_does() {
+    fn only_consecutive_breaches_activate() {
         let mut gate = Gate::default();
         for i in 0..50 {
             assert!(!gate.step(i % 2 == 0, Timestamp(i), 2));

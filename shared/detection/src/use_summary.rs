@@ -1,9 +1,9 @@
-//! Use over a long window, in bounded memory: what rightsizing is computed from.
+//! Summarises resource usage over a long window in bounded memory, for rightsizing.
 
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Use of one service over the long window. Per pod where it says so: requests and limits are per pod.
+/// Resource usage of one service over the long window.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct UseSummary {
     /// 95th percentile of a pod's CPU use, in cores (to within 5 %, rounded up).
@@ -20,9 +20,9 @@ pub struct UseSummary {
     pub memory_limit_bytes: Option<f64>,
     /// Pods whose CPU and memory are both being read.
     pub pods: usize,
-    /// Windows that it is made of: CPU and memory were read.
+    /// Number of windows in which both CPU and memory were read.
     pub points: u64,
-    /// Hours of the day, of 24, in which both were ever read.
+    /// Number of distinct hours of the day, up to 24, in which both were read.
     pub hours: u32,
     /// Time that it covers.
     pub span_ms: i64,
@@ -49,32 +49,32 @@ impl Generation {
     }
 }
 
-/// Two generations of half the window each: the older leaves whole, so memory is bounded and old peaks are forgotten.
+/// Two generations of half a window each. The older one is dropped as a whole, which bounds memory and expires old peaks.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LongUse {
+pub(crate) struct UsageHistory {
     now: Option<Generation>,
     before: Option<Generation>,
-    cpu_read: Read,
-    memory_read: Read,
+    cpu_read: Coverage,
+    memory_read: Coverage,
 }
 
-/// When something was read.
+/// When a resource was measured.
 #[derive(Copy, Clone, Debug, Default)]
-struct Read {
-    /// Since the last point.
+struct Coverage {
+    /// True if it was measured since the last point.
     lately: bool,
     /// Hours of the day, a bit for each.
     hours: u32,
 }
 
-impl Read {
+impl Coverage {
     const fn take(&mut self, at: Timestamp) {
         self.lately = true;
         self.hours |= 1 << at.0.div_euclid(HOUR_MS).rem_euclid(24);
     }
 }
 
-impl LongUse {
+impl UsageHistory {
     fn generation(&mut self, at: Timestamp, window_ms: i64) -> &mut Generation {
         if self.now.as_ref().is_some_and(|g| at.since_ms(g.first) > window_ms / 2) {
             self.before = self.now.take();
@@ -98,7 +98,7 @@ impl LongUse {
         self.memory_read.take(at);
     }
 
-    /// Closes a window of the service: a point, when both were read since the last.
+    /// Closes a window. It counts as a point if both CPU and memory were read since the last point.
     pub fn window(&mut self, at: Timestamp, window_ms: i64) {
         if self.cpu_read.lately && self.memory_read.lately {
             (self.cpu_read.lately, self.memory_read.lately) = (false, false);
@@ -106,7 +106,7 @@ impl LongUse {
         }
     }
 
-    /// The use part of the summary; requests and limits are the caller's to add.
+    /// Returns the usage. The caller adds requests and limits.
     pub fn summary(&self) -> Option<UseSummary> {
         let both: Vec<&Generation> = self.before.iter().chain(&self.now).collect();
         let (first, last) = (both.first()?.first, both.last()?.last);
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn the_summary_bounds_use_from_above_and_forgets() {
-        let mut long = LongUse::default();
+        let mut long = UsageHistory::default();
         for i in 0..1_000 {
             let at = Timestamp(i * 5_000);
             long.cpu(at, 0.2 + f64::from((i % 100) as u32) * 0.001, 86_400_000);
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_window_without_cpu_or_memory_is_no_point() {
-        let mut long = LongUse::default();
+        let mut long = UsageHistory::default();
         for i in 0..100 {
             let at = Timestamp(i * 1_800_000);
             long.cpu(at, 0.2, 86_400_000);

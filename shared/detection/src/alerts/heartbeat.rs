@@ -1,25 +1,24 @@
-//! Alerts that always fire: while they come, the way from Prometheus to picket is open.
+//! Tracks alerts that always fire. Their arrival shows that alerts from Prometheus reach Picket.
 
 use picket_core::time::Timestamp;
 
-/// Heartbeats closer together than this are one, sent by a pair of servers.
+/// Heartbeats closer together than this are duplicates from a pair of servers.
 const GAP_MS_MIN: i64 = 30_000;
-/// Missing heartbeats that are borne.
-const MISSED: i64 = 3;
-/// Silence that is borne of a heartbeat however often it comes: a restart takes as long.
+/// Number of missed heartbeats that are tolerated.
+const MISSED_MAX: i64 = 3;
+/// Minimum timeout, long enough for a restart of the sender.
 const SILENCE_MS_MIN: i64 = 5 * 60_000;
-/// Silence that is borne while its interval is not known yet; Alertmanager is often set to send again after twelve hours.
+/// Timeout while the interval is unknown. Alertmanager is often configured to repeat alerts every twelve hours.
 const SILENCE_MS_FIRST: i64 = 26 * 3_600_000;
-/// A heartbeat that has been away for this long was taken away on purpose.
-const FORGOTTEN_MS: i64 = 48 * 3_600_000;
+/// A heartbeat that is missing for this long is assumed to have been removed on purpose.
+const EXPIRY_MS: i64 = 48 * 3_600_000;
 
-/// One such alert.
 #[derive(Clone, Debug)]
 pub(super) struct Heartbeat {
     last: Timestamp,
-    /// How long it usually stays away.
+    /// Usual interval.
     gap_ms: Option<i64>,
-    /// Since when it is said to be over.
+    /// When the sender resolved the alert.
     ended: Option<Timestamp>,
 }
 
@@ -31,7 +30,7 @@ impl Heartbeat {
     pub(super) fn beat(&mut self, at: Timestamp) {
         let gap_ms = at.since_ms(self.last);
         if gap_ms >= GAP_MS_MIN {
-            // One long silence must not make the next one usual.
+            // Limit the change, so that one outage does not become the usual interval.
             self.gap_ms = Some(self.gap_ms.map_or(gap_ms, |usual| gap_ms.clamp(usual / 2, usual * 2)));
         }
         (self.last, self.ended) = (self.last.max(at), None);
@@ -41,10 +40,9 @@ impl Heartbeat {
         self.ended = Some(self.ended.unwrap_or(at));
     }
 
-    /// Since when it has been missing.
     pub(super) fn missing_since(&self, now: Timestamp) -> Option<Timestamp> {
-        let borne_ms = self.gap_ms.map_or(SILENCE_MS_FIRST, |gap| (MISSED * gap).max(SILENCE_MS_MIN));
-        self.ended.or_else(|| (now.since_ms(self.last) > borne_ms).then_some(self.last))
+        let timeout_ms = self.gap_ms.map_or(SILENCE_MS_FIRST, |gap| (MISSED_MAX * gap).max(SILENCE_MS_MIN));
+        self.ended.or_else(|| (now.since_ms(self.last) > timeout_ms).then_some(self.last))
     }
 
     pub(super) const fn last(&self) -> Timestamp {
@@ -52,7 +50,7 @@ impl Heartbeat {
     }
 
     pub(super) const fn is_forgotten(&self, now: Timestamp) -> bool {
-        now.since_ms(self.last) > FORGOTTEN_MS
+        now.since_ms(self.last) > EXPIRY_MS
     }
 }
 

@@ -1,8 +1,8 @@
-//! What well-known rules mean: those of kube-prometheus and of the collections that many copy from.
+//! Maps well-known alert rules, from kube-prometheus and other popular collections, to symptoms.
 
 use picket_core::anomaly::Symptom;
 
-/// Names without `Kube` or `Kubernetes` before them, which some collections write and others leave out.
+/// Rule names without the prefix `Kube` or `Kubernetes`, which only some collections use.
 const KNOWN: [(Symptom, &[&str]); 9] = [
     (Symptom::CrashLoop, &["PodCrashLooping", "PodCrashLoopBackOff", "ContainerCrashLooping"]),
     (
@@ -51,11 +51,11 @@ const KNOWN: [(Symptom, &[&str]); 9] = [
     (Symptom::NodeUnavailable, &["NodeNotReady", "NodeUnreachable", "NodeReadinessFlapping", "NodeDown", "KubeletDown"]),
 ];
 
-/// Rules that always fire, so that their silence tells.
+/// Rules that always fire, so that their absence reveals a broken alerting pipeline.
 const HEARTBEATS: [&str; 4] = ["Watchdog", "DeadMansSwitch", "Heartbeat", "AlwaysFiring"];
 
-/// What the rule of this name tells of; [`Symptom::AlertFiring`] when only its author knows.
-pub(super) fn meaning(name: &str, is_about_node: bool) -> Symptom {
+/// Returns the symptom of a rule, or [`Symptom::AlertFiring`] if the rule is unknown.
+pub(super) fn symptom_of(name: &str, is_about_node: bool) -> Symptom {
     let bare = name.strip_prefix("Kubernetes").or_else(|| name.strip_prefix("Kube")).unwrap_or(name);
     let is_named = |known: &&str| known.eq_ignore_ascii_case(name) || known.eq_ignore_ascii_case(bare);
     let found = KNOWN.iter().find(|(_, names)| names.iter().any(is_named)).map_or(Symptom::AlertFiring, |(symptom, _)| *symptom);
@@ -67,12 +67,11 @@ pub(super) fn meaning(name: &str, is_about_node: bool) -> Symptom {
     }
 }
 
-/// True for a rule that fires as long as all is well.
 pub(super) fn is_heartbeat(name: &str) -> bool {
     HEARTBEATS.iter().any(|known| known.eq_ignore_ascii_case(name)) || name.to_ascii_lowercase().contains("deadman")
 }
 
-/// The label that names the object beside the workload, for symptoms that have one.
+/// Returns the labels that may name the affected volume or certificate.
 pub(super) const fn object_labels(symptom: Symptom) -> &'static [&'static str] {
     match symptom {
         Symptom::DiskFilling => &["persistentvolumeclaim", "mountpoint", "device"],
@@ -100,7 +99,7 @@ mod tests {
             ("HighErrorRate", false, Symptom::AlertFiring),
             ("", false, Symptom::AlertFiring),
         ] {
-            assert_eq!(meaning(name, is_about_node), symptom, "{name}");
+            assert_eq!(symptom_of(name, is_about_node), symptom, "{name}");
         }
         assert!(is_heartbeat("Watchdog") && is_heartbeat("PrometheusAlertmanagerE2eDeadManSwitch") && !is_heartbeat("WatchdogDown"));
     }

@@ -1,4 +1,4 @@
-//! Alerts of the user's own rules, from the time that they are told until they are resolved.
+//! Tracks the alerts of the user's own rules until they are resolved.
 
 mod heartbeat;
 mod meaning;
@@ -8,7 +8,7 @@ mod tests;
 
 use crate::service::ServiceState;
 use heartbeat::Heartbeat;
-use meaning::{is_heartbeat, meaning, object_labels};
+use meaning::{is_heartbeat, symptom_of, object_labels};
 use nodes::FailedNode;
 use picket_core::alert::{ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -17,41 +17,40 @@ use picket_core::signal::{LogRecord, Resource, Signal};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Bound on the alerts that fire, on those that are remembered as over, and on heartbeats.
+/// Maximum number of firing alerts, of resolved alerts and of heartbeats, each.
 const ALERTS_MAX: usize = 10_000;
-/// Alertmanager tells a firing alert again after some hours; one that is neither told nor resolved for so long is over.
-const FORGOTTEN_MS: i64 = 26 * 3_600_000;
-/// A node that is ready again stays the cause of what it took down for so long: each alert is resolved in its own time.
+/// Alertmanager repeats a firing alert every few hours. An alert that is not repeated for this long counts as resolved.
+const EXPIRY_MS: i64 = 26 * 3_600_000;
+/// A recovered node remains the cause of its workloads' alerts for this long, because they resolve at different times.
 const NODE_LINGERS_MS: i64 = 15 * 60_000;
-/// Characters kept of each text that people wrote.
+/// Maximum length of an annotation or rule expression, in characters.
 const TEXT_MAX: usize = 400;
 const NAME_MAX: usize = 200;
 
-/// The sender's name for one alert, in its cluster.
+/// Cluster and fingerprint of an alert.
 type Key = (ClusterName, String);
 
-/// One alert that fires.
 #[derive(Clone, Debug)]
-struct Firing {
+struct FiringAlert {
     service: ServiceId,
     pod: Option<String>,
     node: Option<String>,
     symptom: Symptom,
     object: Option<String>,
     level: Level,
-    /// Its name and what people wrote about it.
+    /// Name and annotations.
     text: String,
     since: Timestamp,
-    told: Timestamp,
-    /// Since when it is over; a node's alert is kept a while longer.
+    last_seen: Timestamp,
+    /// When the alert was resolved. Only node alerts are kept after that.
     ended: Option<Timestamp>,
     /// The node whose failure caused it.
     taken_down_by: Option<ServiceId>,
 }
 
-impl Firing {
-    /// False for a matter of its own, which no failed node explains.
-    const fn is_trouble(&self) -> bool {
+impl FiringAlert {
+    /// Returns false for risks that a failed node does not explain.
+    const fn can_result_from_node_failure(&self) -> bool {
         !matches!(self.symptom, Symptom::DiskFilling | Symptom::CertificateExpiring)
     }
 }
@@ -59,16 +58,16 @@ impl Firing {
 /// All alerts of the clusters that a detector watches.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Alerts {
-    firing: BTreeMap<Key, Firing>,
-    /// Until when alerts fired that are over: an older word on them may come late.
+    firing: BTreeMap<Key, FiringAlert>,
+    /// End times of resolved alerts, used to ignore notifications that arrive late.
     ended: BTreeMap<Key, Timestamp>,
     heartbeats: BTreeMap<(ClusterName, String), Heartbeat>,
-    /// Alerts left out because a bound was reached.
+    /// Number of alerts dropped because a limit was reached.
     pub left_out: u64,
 }
 
 impl Alerts {
-    /// Takes a signal that is an alert; false for any other.
+    /// Processes an alert. Returns false if the signal is not an alert.
     pub fn observe(&mut self, signal: &Signal, workload_of: impl FnOnce(&Resource) -> ServiceId) -> bool {
         let Signal::Log(log) = signal else { return false };
         let (Some(status), Some(fingerprint)) = (log.attributes.get(STATUS), log.attributes.get(FINGERPRINT)) else { return false };
@@ -76,16 +75,16 @@ impl Alerts {
         let name = label(log, "alertname").unwrap_or_default();
         let is_over = status == RESOLVED;
         if is_heartbeat(name) {
-            self.hear_heartbeat((key.0, cut(name, NAME_MAX)), is_over, log.at);
+            self.observe_heartbeat((key.0, truncate(name, NAME_MAX)), is_over, log.at);
         } else if is_over {
             self.end(key, time(log, ENDS_AT).unwrap_or(log.at), log.at);
-        } else if !log.resource.service.name.is_empty() && !is_told_for_nothing(log, name) {
+        } else if !log.resource.service.name.is_empty() && !is_ignored(log, name) {
             self.fire(key, log, name, workload_of(&log.resource));
         }
         true
     }
 
-    fn hear_heartbeat(&mut self, key: (ClusterName, String), is_over: bool, at: Timestamp) {
+    fn observe_heartbeat(&mut self, key: (ClusterName, String), is_over: bool, at: Timestamp) {
         if let Some(heartbeat) = self.heartbeats.get_mut(&key) {
             if is_over { heartbeat.end(at) } else { heartbeat.beat(at) }
         } else if self.heartbeats.len() >= ALERTS_MAX {
@@ -97,7 +96,7 @@ impl Alerts {
 
     fn end(&mut self, key: Key, until: Timestamp, at: Timestamp) {
         match self.firing.get_mut(&key) {
-            // A newer one fires already.
+            // The alert has fired again since.
             Some(alert) if alert.since > until => return,
             Some(alert) if alert.symptom == Symptom::NodeUnavailable => alert.ended = Some(alert.ended.unwrap_or(at)),
             _ => {
@@ -120,7 +119,7 @@ impl Alerts {
             && (started.is_none() || known.since >= since)
             && known.ended.is_none()
         {
-            known.told = known.told.max(log.at);
+            known.last_seen = known.last_seen.max(log.at);
             return;
         }
         if self.firing.len() >= ALERTS_MAX && !self.firing.contains_key(&key) {
@@ -128,26 +127,26 @@ impl Alerts {
             return;
         }
         let resource = &log.resource;
-        let symptom = meaning(name, resource.service.kind() == Some("Node"));
+        let symptom = symptom_of(name, resource.service.kind() == Some("Node"));
         let object = object_labels(symptom).iter().find_map(|name| label(log, name)).unwrap_or(name);
-        let alert = Firing {
+        let alert = FiringAlert {
             service,
             pod: resource.pod.clone(),
             node: resource.node.clone(),
             symptom,
-            object: Some(cut(object, NAME_MAX)).filter(|object| !object.is_empty()),
+            object: Some(truncate(object, NAME_MAX)).filter(|object| !object.is_empty()),
             level: Level::of_severity_number(log.severity),
             text: text(log, name),
             since,
-            told: log.at,
+            last_seen: log.at,
             ended: None,
             taken_down_by: None,
         };
         self.firing.insert(key, alert);
     }
 
-    /// What fires `now`, one anomaly for all alerts that say the same of one workload.
-    pub fn tell(&mut self, now: Timestamp, services: &BTreeMap<ServiceId, ServiceState>) -> Vec<Anomaly> {
+    /// Returns the firing alerts as anomalies, one per workload, symptom and object.
+    pub fn anomalies(&mut self, now: Timestamp, services: &BTreeMap<ServiceId, ServiceState>) -> Vec<Anomaly> {
         self.forget(now);
         for alert in self.firing.values_mut() {
             if let Some(owner) = owner_of_claim(&alert.service, services) {
@@ -157,13 +156,13 @@ impl Alerts {
         let mut failed: Vec<FailedNode> = self.firing.values().filter_map(FailedNode::of).collect();
         failed.sort_by_key(|node| node.is_address);
         nodes::mark(self.firing.values_mut(), &failed, services);
-        let mut told: BTreeMap<(ServiceId, Symptom, Option<String>), Anomaly> = BTreeMap::new();
+        let mut grouped: BTreeMap<(ServiceId, Symptom, Option<String>), Anomaly> = BTreeMap::new();
         for alert in self.firing.values() {
             let key = (alert.service.clone(), alert.symptom, alert.object.clone());
-            told.entry(key).and_modify(|known| join(known, alert, now)).or_insert_with(|| anomaly(alert, now));
+            grouped.entry(key).and_modify(|known| join(known, alert, now)).or_insert_with(|| anomaly(alert, now));
         }
-        told.into_values()
-            .chain(self.heartbeats.iter().filter_map(|((cluster, name), heartbeat)| silence(cluster, name, heartbeat, now)))
+        grouped.into_values()
+            .chain(self.heartbeats.iter().filter_map(|((cluster, name), heartbeat)| missing_heartbeat(cluster, name, heartbeat, now)))
             .collect()
     }
 
@@ -171,31 +170,31 @@ impl Alerts {
         let causes = nodes::with_workloads_down(self.firing.values());
         self.firing.retain(|_, alert| {
             let lingers = |ended: Timestamp| now.since_ms(ended) <= NODE_LINGERS_MS && causes.contains(&alert.service);
-            now.since_ms(alert.told) <= FORGOTTEN_MS && alert.ended.is_none_or(lingers)
+            now.since_ms(alert.last_seen) <= EXPIRY_MS && alert.ended.is_none_or(lingers)
         });
         let nodes: Vec<ServiceId> = self.firing.values().filter_map(FailedNode::of).map(|node| node.id).collect();
         for alert in self.firing.values_mut().filter(|alert| alert.taken_down_by.as_ref().is_some_and(|node| !nodes.contains(node))) {
             alert.taken_down_by = None;
         }
-        self.ended.retain(|_, until| now.since_ms(*until) <= FORGOTTEN_MS);
+        self.ended.retain(|_, until| now.since_ms(*until) <= EXPIRY_MS);
         self.heartbeats.retain(|_, heartbeat| !heartbeat.is_forgotten(now));
     }
 }
 
-/// True for what opens nothing: rules whose author gives them no severity, since they only steer Alertmanager, and the test of a contact point.
-fn is_told_for_nothing(log: &LogRecord, name: &str) -> bool {
+/// Returns true for alerts with severity `none`, which only control Alertmanager, and for Grafana's contact point test.
+fn is_ignored(log: &LogRecord, name: &str) -> bool {
     let is_without_severity = label(log, "severity").is_some_and(|severity| severity.eq_ignore_ascii_case("none"));
     is_without_severity || (name == "TestAlert" && label(log, "instance") == Some("Grafana"))
 }
 
-/// An alert on a claim names no workload; the one that telemetry shows with the claim is meant.
+/// Finds the workload that uses a volume claim from telemetry, because alerts on claims do not name it.
 fn owner_of_claim(claim: &ServiceId, services: &BTreeMap<ServiceId, ServiceState>) -> Option<ServiceId> {
     let name = claim.name.strip_prefix("PersistentVolumeClaim/")?;
     let near = services.iter().filter(|(id, _)| id.cluster == claim.cluster && id.namespace == claim.namespace);
     near.into_iter().find(|(_, state)| state.has_volume(name)).map(|(id, _)| id.clone())
 }
 
-fn anomaly(alert: &Firing, now: Timestamp) -> Anomaly {
+fn anomaly(alert: &FiringAlert, now: Timestamp) -> Anomaly {
     let falls = matches!(alert.symptom, Symptom::ReplicasUnavailable | Symptom::NodeUnavailable | Symptom::DiskFilling);
     Anomaly {
         service: alert.service.clone(),
@@ -208,14 +207,14 @@ fn anomaly(alert: &Firing, now: Timestamp) -> Anomaly {
         value: 1.0,
         expected: 0.0,
         onset: alert.since.min(now),
-        last_seen: alert.told.min(now),
+        last_seen: alert.last_seen.min(now),
         peer: alert.taken_down_by.clone(),
         object: alert.object.clone(),
     }
 }
 
-/// One more alert that says the same: the gravest speaks.
-fn join(known: &mut Anomaly, alert: &Firing, now: Timestamp) {
+/// Merges another alert into an anomaly. The most severe alert provides the score and the text.
+fn join(known: &mut Anomaly, alert: &FiringAlert, now: Timestamp) {
     if alert.level.score() > known.score {
         (known.score, known.series) = (alert.level.score(), alert.text.clone());
     }
@@ -224,11 +223,11 @@ fn join(known: &mut Anomaly, alert: &Firing, now: Timestamp) {
     }
     known.value += 1.0;
     known.onset = known.onset.min(alert.since);
-    known.last_seen = known.last_seen.max(alert.told.min(now));
+    known.last_seen = known.last_seen.max(alert.last_seen.min(now));
     known.peer = known.peer.take().or_else(|| alert.taken_down_by.clone());
 }
 
-fn silence(cluster: &ClusterName, name: &str, heartbeat: &Heartbeat, now: Timestamp) -> Option<Anomaly> {
+fn missing_heartbeat(cluster: &ClusterName, name: &str, heartbeat: &Heartbeat, now: Timestamp) -> Option<Anomaly> {
     let since = heartbeat.missing_since(now)?;
     Some(Anomaly {
         service: ServiceId::of_workload(cluster.clone(), "", "Alert", name),
@@ -247,24 +246,24 @@ fn silence(cluster: &ClusterName, name: &str, heartbeat: &Heartbeat, now: Timest
     })
 }
 
-/// The alert's name, what its author says of it, the rule and the runbook.
+/// Joins the alert's name, annotations, rule expression and runbook link.
 fn text(log: &LogRecord, name: &str) -> String {
     let annotation =
-        |name: &str| log.attributes.get(&format!("{ANNOTATION}{name}")).map(|text| cut(text, TEXT_MAX)).filter(|t| !t.is_empty());
-    let mut said: Vec<String> = Vec::new();
+        |name: &str| log.attributes.get(&format!("{ANNOTATION}{name}")).map(|text| truncate(text, TEXT_MAX)).filter(|t| !t.is_empty());
+    let mut parts: Vec<String> = Vec::new();
     for part in ["summary", "description", "message"].into_iter().filter_map(annotation) {
-        if !said.contains(&part) {
-            said.push(part);
+        if !parts.contains(&part) {
+            parts.push(part);
         }
     }
-    let rule = log.attributes.get(EXPRESSION).map(|rule| format!("rule: {}", cut(rule, TEXT_MAX)));
+    let rule = log.attributes.get(EXPRESSION).map(|rule| format!("rule: {}", truncate(rule, TEXT_MAX)));
     let runbook = annotation("runbook_url").or_else(|| annotation("runbook")).map(|runbook| format!("runbook: {runbook}"));
-    said.extend(rule.into_iter().chain(runbook));
-    let name = cut(name, NAME_MAX);
-    if said.is_empty() { name } else { format!("{name}: {}", said.join("; ")) }
+    parts.extend(rule.into_iter().chain(runbook));
+    let name = truncate(name, NAME_MAX);
+    if parts.is_empty() { name } else { format!("{name}: {}", parts.join("; ")) }
 }
 
-fn cut(text: &str, characters_max: usize) -> String {
+fn truncate(text: &str, characters_max: usize) -> String {
     text.trim().chars().take(characters_max).collect()
 }
 

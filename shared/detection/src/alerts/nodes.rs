@@ -1,9 +1,8 @@
-//! Which alerts a failed node has caused.
+//! Finds the alerts that a failed node caused.
 //!
-//! Alerts on pods rarely name the node. Telemetry does, where there is any; else what fails together is taken to belong together, as long as it
-//! is what a node's failure looks like.
+//! Pod alerts rarely name the node, so it is taken from telemetry. Without telemetry, an alert is attributed to the node if it began at about the same time and is typical of a node failure.
 
-use super::Firing;
+use super::FiringAlert;
 use crate::service::ServiceState;
 use picket_core::alert::Level;
 use picket_core::anomaly::Symptom;
@@ -11,22 +10,22 @@ use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Pods that became unavailable this close to a node's failure did so by it. Rules wait for up to a quarter of an hour, each for its own time.
-const TOGETHER_MS: i64 = 30 * 60_000;
-/// The same for warnings whose meaning only their author knows.
-const WARNED_MS: i64 = 10 * 60_000;
+/// Pods that became unavailable within this time of a node failure are attributed to it. Rules wait up to 15 minutes before they fire.
+const FAILURE_WINDOW_MS: i64 = 30 * 60_000;
+/// The corresponding window for warnings from unknown rules.
+const WARNING_WINDOW_MS: i64 = 10 * 60_000;
 
 /// A node that is not ready.
 #[derive(Clone, Debug)]
 pub(super) struct FailedNode {
     pub(super) id: ServiceId,
     pub(super) since: Timestamp,
-    /// True when its name is its address: then another alert may know its name.
+    /// True if the node is identified by its IP address. Another alert may identify it by name.
     pub(super) is_address: bool,
 }
 
 impl FailedNode {
-    pub(super) fn of(alert: &Firing) -> Option<Self> {
+    pub(super) fn of(alert: &FiringAlert) -> Option<Self> {
         let is_node = alert.symptom == Symptom::NodeUnavailable;
         is_node.then(|| Self {
             id: alert.service.clone(),
@@ -37,11 +36,11 @@ impl FailedNode {
 }
 
 /// Marks the alerts that failed nodes have caused.
-pub(super) fn mark<'a>(alerts: impl Iterator<Item = &'a mut Firing>, nodes: &[FailedNode], services: &BTreeMap<ServiceId, ServiceState>) {
+pub(super) fn mark<'a>(alerts: impl Iterator<Item = &'a mut FiringAlert>, nodes: &[FailedNode], services: &BTreeMap<ServiceId, ServiceState>) {
     if nodes.is_empty() {
         return;
     }
-    let mut alerts: Vec<&mut Firing> = alerts.filter(|alert| alert.is_trouble() && alert.taken_down_by.is_none()).collect();
+    let mut alerts: Vec<&mut FiringAlert> = alerts.filter(|alert| alert.can_result_from_node_failure() && alert.taken_down_by.is_none()).collect();
     let mut down: BTreeMap<ServiceId, ServiceId> = BTreeMap::new();
     for alert in &mut alerts {
         alert.taken_down_by = nodes.iter().find(|node| has_taken_down(node, alert, services)).map(|node| node.id.clone());
@@ -49,19 +48,19 @@ pub(super) fn mark<'a>(alerts: impl Iterator<Item = &'a mut Firing>, nodes: &[Fa
             down.insert(alert.service.clone(), node.clone());
         }
     }
-    // What else is said of a workload that is down follows from it.
+    // All other alerts of an affected workload have the same cause.
     for alert in alerts.into_iter().filter(|alert| alert.taken_down_by.is_none()) {
         alert.taken_down_by = down.get(&alert.service).cloned();
     }
 }
 
-fn has_taken_down(node: &FailedNode, alert: &Firing, services: &BTreeMap<ServiceId, ServiceState>) -> bool {
+fn has_taken_down(node: &FailedNode, alert: &FiringAlert, services: &BTreeMap<ServiceId, ServiceState>) -> bool {
     let apart_ms = alert.since.since_ms(node.since).abs();
-    if alert.service == node.id || alert.service.cluster != node.id.cluster || apart_ms > TOGETHER_MS {
+    if alert.service == node.id || alert.service.cluster != node.id.cluster || apart_ms > FAILURE_WINDOW_MS {
         return false;
     }
     if alert.symptom == Symptom::NodeUnavailable {
-        // The same node by its address, as its own exporter is known by.
+        // The node exporter reports the same node under its IP address.
         return !node.is_address && node_name(&alert.service).parse::<std::net::IpAddr>().is_ok();
     }
     let name = node_name(&node.id);
@@ -73,7 +72,7 @@ fn has_taken_down(node: &FailedNode, alert: &Firing, services: &BTreeMap<Service
     }
     match alert.symptom {
         Symptom::ReplicasUnavailable => true,
-        Symptom::AlertFiring => alert.level <= Level::Warning && apart_ms <= WARNED_MS,
+        Symptom::AlertFiring => alert.level <= Level::Warning && apart_ms <= WARNING_WINDOW_MS,
         _ => false,
     }
 }
@@ -82,7 +81,7 @@ fn node_name(node: &ServiceId) -> &str {
     node.name.split_once('/').map_or(&node.name, |(_, name)| name)
 }
 
-/// Nodes by which something is still down.
-pub(super) fn with_workloads_down<'a>(alerts: impl Iterator<Item = &'a Firing>) -> BTreeSet<ServiceId> {
+/// Returns the nodes that are the cause of at least one firing alert.
+pub(super) fn with_workloads_down<'a>(alerts: impl Iterator<Item = &'a FiringAlert>) -> BTreeSet<ServiceId> {
     alerts.filter_map(|alert| alert.taken_down_by.clone()).collect()
 }

@@ -1,4 +1,4 @@
-//! Alerts from the bus to incidents.
+//! Tests how alerts become incidents.
 
 use crate::{CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent};
 use picket_core::alert::{ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS};
@@ -84,7 +84,7 @@ impl Bench {
         alerts.iter().for_each(|alert| self.detector.observe(&alert.signal(self.now_s, Some(self.now_s))));
     }
 
-    /// Looks every five seconds for so long.
+    /// Ticks every five seconds for the given time.
     fn run(&mut self, seconds: i64) -> Vec<IncidentEvent> {
         let mut events = Vec::new();
         for _ in 0..seconds / TICK_S {
@@ -108,7 +108,7 @@ impl Bench {
 }
 
 #[test]
-fn an_alert_opens_one_incident_and_its_end_closes_it() {
+fn alert_opens_and_resolves_one_incident() {
     let mut bench = Bench::new();
     let alert = Alert::new("HighErrorRate", "Deployment", "cart", -30);
     for _ in 0..10 {
@@ -126,7 +126,7 @@ fn an_alert_opens_one_incident_and_its_end_closes_it() {
         "{events:?}"
     );
     bench.fires(std::slice::from_ref(&alert));
-    assert!(bench.run(60).is_empty(), "an older word that comes late opens nothing");
+    assert!(bench.run(60).is_empty(), "a late notification opens no incident");
     bench.fires(&[Alert { since_s: bench.now_s, ..alert }]);
     bench.run(10);
     assert_eq!(bench.open().len(), 1, "it fires anew");
@@ -155,7 +155,7 @@ fn the_severity_of_the_rule_counts() {
 }
 
 #[test]
-fn alerts_of_one_workload_are_one_incident_and_leave_it_one_by_one() {
+fn groups_alerts_by_workload() {
     let mut bench = Bench::new();
     let alerts = [
         Alert { pod: Some("cart-1".into()), ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -60) }.level(Level::Warning),
@@ -176,7 +176,7 @@ fn alerts_of_one_workload_are_one_incident_and_leave_it_one_by_one() {
 }
 
 #[test]
-fn what_people_wrote_travels_with_the_anomaly() {
+fn anomaly_includes_annotations() {
     let mut bench = Bench::new();
     let alert = Alert::new("HighErrorRate", "Deployment", "cart", 0)
         .with(&format!("{ANNOTATION}summary"), "Checkout fails")
@@ -192,7 +192,7 @@ fn what_people_wrote_travels_with_the_anomaly() {
     );
 }
 
-/// Forty alerts: of the node by name and by address, of pods, of workloads, and of rules whose meaning is unknown.
+/// Returns forty alerts: for the node by name and by address, for pods, for workloads, and from unknown rules.
 fn node_failure() -> Vec<Alert> {
     let mut alerts = vec![
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0).level(Level::Warning),
@@ -211,10 +211,10 @@ fn node_failure() -> Vec<Alert> {
 }
 
 #[test]
-fn a_nodes_failure_is_one_incident_with_what_it_took_down() {
+fn node_failure_is_one_incident() {
     let alerts = node_failure();
     assert_eq!(alerts.len(), 40);
-    // At once, and with the node's own alert last, minutes after the others.
+    // The node's own alert arrives either with the others or minutes later.
     for late in [false, true] {
         let mut bench = Bench::new();
         if late {
@@ -229,7 +229,7 @@ fn a_nodes_failure_is_one_incident_with_what_it_took_down() {
         assert_eq!((incident.service.to_string().as_str(), incident.services.len()), ("east//Node/worker-3", 36), "late: {late}");
         assert_eq!((incident.severity, incident.fingerprint.as_str()), (Severity::Two, "east//Node/worker-3|node_unavailable"));
 
-        // The node is back first; the others follow in their own time.
+        // The node recovers first, and the workloads follow.
         bench.resolves(&alerts[..1]);
         bench.run(120);
         assert_eq!(bench.open().len(), 1, "late: {late}");
@@ -243,7 +243,7 @@ fn a_nodes_failure_is_one_incident_with_what_it_took_down() {
 }
 
 #[test]
-fn what_a_node_did_not_take_down_keeps_its_own_incident() {
+fn unrelated_alerts_keep_own_incidents() {
     let mut bench = Bench::new();
     let elsewhere = Alert { node: Some("worker-1"), ..Alert::new("KubePodNotReady", "Deployment", "search", 5) };
     bench.fires(&[
@@ -260,7 +260,7 @@ fn what_a_node_did_not_take_down_keeps_its_own_incident() {
 }
 
 #[test]
-fn telemetry_knows_where_pods_ran_and_whose_a_claim_is() {
+fn finds_node_and_claim_owner_from_telemetry() {
     let mut bench = Bench::new();
     let point = |name: &str, pairs: &[(&str, &str)]| {
         Signal::Metric(MetricPoint {
@@ -291,7 +291,7 @@ fn telemetry_knows_where_pods_ran_and_whose_a_claim_is() {
 }
 
 #[test]
-fn a_heartbeat_opens_nothing_until_it_stays_away() {
+fn missing_heartbeat_opens_incident() {
     let mut bench = Bench::new();
     let watchdog = Alert::new("Watchdog", "Alert", "Watchdog", 0).level(Level::Info);
     for _ in 0..5 {
@@ -307,7 +307,7 @@ fn a_heartbeat_opens_nothing_until_it_stays_away() {
 }
 
 #[test]
-fn what_only_steers_or_tests_opens_nothing() {
+fn ignores_inhibitor_and_test_alerts() {
     let mut bench = Bench::new();
     bench.fires(&[
         Alert::new("InfoInhibitor", "Deployment", "cart", 0).with("alert.label.severity", "none"),
@@ -318,7 +318,7 @@ fn what_only_steers_or_tests_opens_nothing() {
 }
 
 #[test]
-fn alerts_are_bounded_and_forgotten_when_they_are_never_resolved() {
+fn alerts_are_bounded_and_expire() {
     let mut bench = Bench::new();
     for n in 0..super::ALERTS_MAX + 5 {
         let alert = Alert { pod: Some(n.to_string()), ..Alert::new("Custom", "Deployment", "cart", 0) };

@@ -1,8 +1,8 @@
-//! Keeps the open incidents: opens, feeds, merges, reopens and resolves them.
+//! Opens, updates, merges, reopens and resolves incidents.
 
 use super::blame::Blame;
-use super::nodes::{is_node, lead_to_nodes};
-use super::weight::{Part, agent, is_about_peer, name, part, rank};
+use super::nodes::{is_node, assign_node_roots};
+use super::symptoms::{Role, agent, is_about_peer, name, role, rank};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::graph::ServiceGraph;
@@ -13,38 +13,38 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Edges kept with an incident.
+/// Maximum number of graph edges stored with an incident.
 const SUBGRAPH_MAX: usize = 400;
-/// A cause may be seen this much later than its effect: detection takes windows.
+/// A cause may be detected this much later than its effect, because detection evaluates windows.
 const CAUSE_LATER_MS: i64 = 30_000;
-/// An incident does not wait for what reports more rarely than this.
+/// Longest reporting interval to which the timeouts adapt.
 const INTERVAL_MAX_MS: i64 = 600_000;
-/// Nothing waits longer for a callee's word.
+/// Maximum time to wait for a callee's own report.
 const SETTLE_MAX_MS: i64 = 120_000;
 /// Resolved incidents remembered for reopening.
 const RESOLVED_MAX: usize = 200;
 
-/// What correlation is tuned by. Every length is event time.
+/// Settings of a [`Correlator`]. All durations are in event time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CorrelationSettings {
     /// Anomalies this far apart can have one cause, and an incident resolved this recently is reopened rather than repeated.
     pub dedup_window_ms: i64,
-    /// Open incidents per service.
+    /// Maximum number of open incidents per service.
     pub max_incidents_per_service: usize,
-    /// Open incidents of the cluster.
+    /// Maximum number of open incidents in the cluster.
     pub max_incidents: usize,
     /// Time without any of its anomalies after which an incident is resolved.
     pub quiet_ms: i64,
-    /// Hops along calls within which slowness is inherited and context joins.
+    /// Maximum distance in the call graph over which latency is attributed to a callee and context is added to an incident.
     pub group_hops: u32,
-    /// An incident known only from a caller's view waits this long for the callee to speak.
+    /// Time to wait for a callee's own report before opening an incident that only its callers show.
     pub settle_ms: i64,
-    /// An incident whose figures change is reported again this often.
+    /// Interval at which an open incident is reported again with its current values.
     pub refresh_ms: i64,
-    /// Only incidents that this agent tends; `None`: all.
+    /// Report only the incidents of this agent, or all if `None`.
     pub agent: Option<AgentKind>,
-    /// Beginning of incident ids: `inc` gives `inc-CLUSTER-1`.
+    /// Prefix of incident IDs: `inc` gives `inc-CLUSTER-1`.
     pub id_prefix: String,
 }
 
@@ -64,13 +64,13 @@ impl Default for CorrelationSettings {
     }
 }
 
-/// What became of an incident.
+/// A change of an incident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", content = "incident", rename_all = "snake_case")]
 pub enum IncidentEvent {
-    /// New, or open again.
+    /// The incident was opened or reopened.
     Opened(Incident),
-    /// More services, a higher severity, another root, newer figures.
+    /// Its services, severity, root or values changed.
     Updated(Incident),
     /// No anomaly for the quiet period, or merged into the incident of its cause.
     Resolved(Incident),
@@ -86,20 +86,20 @@ impl IncidentEvent {
     }
 }
 
-/// What an incident is about: trouble of a service, or one matter of its own.
+/// Symptom and object of a standalone risk, or `None` for a fault of the service.
 type Subject = Option<(Symptom, Option<String>)>;
-/// Root and subject: what anomalies of one moment are grouped by.
-type Place = (ServiceId, Subject);
+/// Root and subject, by which the current anomalies are grouped.
+type GroupKey = (ServiceId, Subject);
 type Key = (ServiceId, Symptom, Option<ServiceId>, Option<String>);
 
 #[derive(Clone, Debug)]
-struct Open {
+struct TrackedIncident {
     incident: Incident,
     subject: Subject,
     root_symptom: Symptom,
     members: BTreeMap<Key, Anomaly>,
     last_active: Timestamp,
-    /// When the trouble was last traced to its service.
+    /// When anomalies were last traced to the root service.
     root_seen: Timestamp,
     reported: Timestamp,
 }
@@ -107,26 +107,25 @@ struct Open {
 /// Groups the anomalies of one cluster into incidents.
 #[derive(Clone, Debug)]
 pub struct Correlator {
-    /// As configured: the least lengths.
+    /// The configured settings, whose durations are lower bounds.
     configured: CorrelationSettings,
-    /// In force: as long as the telemetry's interval asks for.
+    /// The effective settings, adapted to the reporting interval.
     settings: CorrelationSettings,
     /// How much later than its effect a cause may be seen.
     later_ms: i64,
     cluster: ClusterName,
     next: u64,
-    open: Vec<Open>,
-    resolved: VecDeque<Open>,
+    open: Vec<TrackedIncident>,
+    resolved: VecDeque<TrackedIncident>,
     waiting: BTreeMap<ServiceId, Timestamp>,
     /// The newest rollout of each service that had one.
     changes: BTreeMap<ServiceId, Timestamp>,
     /// Services that report the requests that they serve.
-    vouching: BTreeSet<ServiceId>,
+    monitored: BTreeSet<ServiceId>,
     suppressed: u64,
 }
 
 impl Correlator {
-    /// A correlator of one cluster without incidents.
     #[must_use]
     pub fn new(settings: CorrelationSettings, cluster: ClusterName) -> Self {
         Self {
@@ -139,13 +138,13 @@ impl Correlator {
             resolved: VecDeque::new(),
             waiting: BTreeMap::new(),
             changes: BTreeMap::new(),
-            vouching: BTreeSet::new(),
+            monitored: BTreeSet::new(),
             suppressed: 0,
         }
     }
 
-    /// Lengthens what is counted in windows to the interval at which services report their requests ([`crate::Detector::interval_ms`]).
-    pub fn keep_pace(&mut self, interval_ms: i64) {
+    /// Extends the timeouts to suit the interval at which services report their requests ([`crate::Detector::interval_ms`]).
+    pub fn set_reporting_interval(&mut self, interval_ms: i64) {
         let interval_ms = interval_ms.clamp(0, INTERVAL_MAX_MS);
         let (configured, settings) = (&self.configured, &mut self.settings);
         settings.settle_ms = configured.settle_ms.max(interval_ms.min(SETTLE_MAX_MS));
@@ -159,19 +158,19 @@ impl Correlator {
         self.open.iter().map(|o| &o.incident)
     }
 
-    /// Causes for which no incident was opened because a bound was reached.
+    /// Returns how often an incident was not opened because a limit was reached.
     #[must_use]
     pub const fn suppressed(&self) -> u64 {
         self.suppressed
     }
 
-    /// Sets the services that report the requests that they serve ([`crate::Detector::vouching`]). A complaint about any other service is
+    /// Sets the services that report the requests that they serve ([`crate::Detector::monitored_services`]). A complaint about any other service is
     /// evidence against it.
-    pub fn note_vouching(&mut self, services: BTreeSet<ServiceId>) {
-        self.vouching = services;
+    pub fn set_monitored_services(&mut self, services: BTreeSet<ServiceId>) {
+        self.monitored = services;
     }
 
-    /// Learns of changes: a service that was just rolled out may be a cause, where else it would be taken for a sufferer.
+    /// Records rollouts. A service with a recent rollout may be a cause even if its callee also shows anomalies.
     pub fn note_changes(&mut self, changes: &[ChangeEvent], seen: Timestamp) {
         self.changes.retain(|_, at| seen.since_ms(*at) <= self.settings.dedup_window_ms);
         for change in changes.iter().filter(|c| c.kind == ChangeKind::Deployment && c.service.cluster == self.cluster) {
@@ -180,8 +179,7 @@ impl Correlator {
         }
     }
 
-    /// Takes every anomaly of this moment (what [`crate::Detector::tick`] returns) and says what became of the incidents. `seen`: up to when
-    /// the anomalies' metrics speak ([`crate::Detector::seen_until`]); incidents are opened and resolved `now`.
+    /// Processes the current anomalies from [`crate::Detector::tick`] and returns the resulting events. `seen` is the time up to which metrics have arrived ([`crate::Detector::seen_until`]). Incidents are opened and resolved at `now`.
     pub fn ingest(
         &mut self,
         anomalies: &[Anomaly],
@@ -194,40 +192,40 @@ impl Correlator {
         anomalies.sort_by_key(|a| (a.onset, key(a)));
         let changed: BTreeSet<ServiceId> =
             self.changes.iter().filter(|(_, at)| seen.since_ms(**at) <= self.settings.dedup_window_ms).map(|(s, _)| s.clone()).collect();
-        let vouching = std::mem::take(&mut self.vouching);
+        let monitored = std::mem::take(&mut self.monitored);
         let later_ms = -self.settings.dedup_window_ms..=self.later_ms;
-        let blame = Blame::new(&anomalies, &changed, &vouching, graph, self.settings.group_hops, later_ms);
+        let blame = Blame::new(&anomalies, &changed, &monitored, graph, self.settings.group_hops, later_ms);
         let mut roots = blame.roots();
-        lead_to_nodes(&anomalies, &mut roots);
+        assign_node_roots(&anomalies, &mut roots);
         let mut events = Vec::new();
-        self.keep_roots(&mut roots, &anomalies, now, &mut events);
+        self.update_roots(&mut roots, &anomalies, now, &mut events);
 
-        let mut groups: BTreeMap<Place, Vec<Anomaly>> = BTreeMap::new();
+        let mut groups: BTreeMap<GroupKey, Vec<Anomaly>> = BTreeMap::new();
         for anomaly in &anomalies {
-            let root = roots.get(&anomaly.service).filter(|root| part(anomaly) == Part::Trouble && !blame.is_own(root));
-            if root.is_some_and(|root| self.lingers(anomaly, root, graph, seen, now)) {
+            let root = roots.get(&anomaly.service).filter(|root| role(anomaly) == Role::Fault && !blame.is_own(root));
+            if root.is_some_and(|root| self.join_recovering_incident(anomaly, root, graph, seen, now)) {
                 continue;
             }
-            let place = match part(anomaly) {
-                Part::Alone => (anomaly.service.clone(), Some((anomaly.symptom, anomaly.object.clone()))),
-                // An alert stays where it was told first: another trouble must not close its incident while it fires.
-                Part::Trouble if anomaly.alert_level().is_some() && self.shows_already(anomaly) => (anomaly.service.clone(), None),
-                Part::Trouble => {
+            let place = match role(anomaly) {
+                Role::Standalone => (anomaly.service.clone(), Some((anomaly.symptom, anomaly.object.clone()))),
+                // An alert stays with its first incident, so that another fault cannot close that incident while the alert fires.
+                Role::Fault if anomaly.alert_level().is_some() && self.is_in_open_incident(anomaly) => (anomaly.service.clone(), None),
+                Role::Fault => {
                     // A complaint about a callee belongs to that callee's incident, when it has one.
                     let through_peer = anomaly.peer.as_ref().and_then(|p| roots.get(p)).filter(|r| roots.values().any(|v| v == *r));
                     let own = roots.get(&anomaly.service);
                     (through_peer.or(own).unwrap_or(&anomaly.service).clone(), None)
                 }
-                Part::Context => continue,
+                Role::Context => continue,
             };
             groups.entry(place).or_default().push(anomaly.clone());
         }
-        self.vouching = vouching;
+        self.monitored = monitored;
         self.join_context(&anomalies, graph, &mut groups);
         for ((root, subject), group) in groups {
-            self.feed(root, subject, group, graph, facts, seen, now, &mut events);
+            self.apply_group(root, subject, group, graph, facts, seen, now, &mut events);
         }
-        self.finish(graph, facts, now, &mut events);
+        self.resolve_quiet(graph, facts, now, &mut events);
         self.waiting.retain(|service, _| roots.values().any(|r| r == service));
         match self.settings.agent {
             Some(agent) => events.into_iter().filter(|e| e.incident().agent == agent).collect(),
@@ -236,14 +234,13 @@ impl Correlator {
     }
 
     /// True when the open incident of its service has the same anomaly.
-    fn shows_already(&self, anomaly: &Anomaly) -> bool {
+    fn is_in_open_incident(&self, anomaly: &Anomaly) -> bool {
         let of_service = self.open.iter().find(|o| o.subject.is_none() && o.incident.service == anomaly.service);
         of_service.is_some_and(|o| o.members.contains_key(&key(anomaly)))
     }
 
-    /// The cause of an incident recovers before those who suffered from it: what began while it still showed joins its incident for
-    /// the quiet period, and only then may stand for trouble of its own.
-    fn lingers(&mut self, anomaly: &Anomaly, root: &ServiceId, graph: &ServiceGraph, seen: Timestamp, now: Timestamp) -> bool {
+    /// Adds an anomaly to the incident of a cause that has just recovered, and returns true if it did. Callers recover later than the cause, so their anomalies may open a separate incident only after the quiet period.
+    fn join_recovering_incident(&mut self, anomaly: &Anomaly, root: &ServiceId, graph: &ServiceGraph, seen: Timestamp, now: Timestamp) -> bool {
         if self.open.iter().any(|o| o.subject.is_none() && &o.incident.service == root) {
             return false;
         }
@@ -251,19 +248,19 @@ impl Correlator {
         let cause = self.open.iter_mut().find(|o| {
             o.subject.is_none()
                 && o.incident.services.contains(root)
-                // Only who calls it, directly or not, can suffer from it.
+                // Only direct and indirect callers can be affected.
                 && (root == &o.incident.service || graph.dependants(&o.incident.service).contains_key(root))
                 && seen.since_ms(o.root_seen) < settings.quiet_ms
                 && anomaly.onset <= o.root_seen.plus_ms(settings.settle_ms)
         });
         let Some(open) = cause else { return false };
         open.last_active = now;
-        open.take(vec![anomaly.clone()]);
+        open.add(vec![anomaly.clone()]);
         true
     }
 
-    /// An open incident keeps its root unless the cause is found deeper; then it moves there, or into the incident that is there.
-    fn keep_roots(
+    /// Moves an open incident to a deeper root if one was found, or merges it into that root's incident.
+    fn update_roots(
         &mut self,
         roots: &mut BTreeMap<ServiceId, ServiceId>,
         anomalies: &[Anomaly],
@@ -279,9 +276,9 @@ impl Correlator {
                 i += 1;
                 continue;
             };
-            // What began well after the incident is not its cause but a trouble of its own, with an incident of its own.
+            // A fault that began well after the incident is not its cause and gets a separate incident.
             let about = |a: &&Anomaly| a.service == deeper || a.peer.as_ref() == Some(&deeper);
-            let began = anomalies.iter().filter(|a| part(a) == Part::Trouble).filter(about).map(|a| a.onset).min();
+            let began = anomalies.iter().filter(|a| role(a) == Role::Fault).filter(about).map(|a| a.onset).min();
             // A node's rule may wait longer than those of the workloads that it took down.
             let is_node = is_node(&deeper);
             if !is_node && began.is_some_and(|began| began.since_ms(open.incident.onset) > self.later_ms) {
@@ -290,7 +287,7 @@ impl Correlator {
             }
             let young = is_node || now.since_ms(open.incident.opened_at) <= self.settings.dedup_window_ms;
             if !young {
-                // An old incident is a cause of its own: what hangs on it stays with it.
+                // An old incident keeps its root and its anomalies.
                 for root in roots.iter_mut().filter(|(from, _)| **from == service).map(|(_, root)| root) {
                     root.clone_from(&service);
                 }
@@ -307,15 +304,15 @@ impl Correlator {
                 merged.incident.updated_at = now;
                 events.push(IncidentEvent::Resolved(merged.incident));
             } else {
-                // Reported as an update when it is fed.
+                // `apply_group` reports the update.
                 self.open[i].incident.service = deeper;
                 i += 1;
             }
         }
     }
 
-    #[expect(clippy::too_many_arguments, reason = "one call site; the parts of one moment")]
-    fn feed(
+    #[expect(clippy::too_many_arguments, reason = "a step of `ingest`, its only caller")]
+    fn apply_group(
         &mut self,
         root: ServiceId,
         subject: Subject,
@@ -329,8 +326,8 @@ impl Correlator {
         if let Some(open) = self.open.iter_mut().find(|o| o.incident.service == root && o.subject == subject) {
             (open.last_active, open.root_seen) = (now, seen);
             open.drop_resolved(&group);
-            let news = open.take(group);
-            let changed = open.refresh(graph, facts) || news;
+            let has_new = open.add(group);
+            let changed = open.refresh(graph, facts) || has_new;
             if changed || now.since_ms(open.reported) >= self.settings.refresh_ms {
                 open.incident.updated_at = now;
                 open.reported = now;
@@ -338,7 +335,7 @@ impl Correlator {
             }
             return;
         }
-        if subject.is_none() && self.waits(&root, &group, seen, now) {
+        if subject.is_none() && self.should_wait_for_callee(&root, &group, seen, now) {
             return;
         }
         let root_symptom = root_symptom(&root, &group);
@@ -347,56 +344,55 @@ impl Correlator {
             || self.open.iter().filter(|o| o.incident.service == root).count() >= self.settings.max_incidents_per_service
         {
             self.suppressed += 1;
-            // A storm is told within what is open already.
+            // During a storm, add the anomalies to an incident that is already open.
             if let Some(open) = self.open.iter_mut().filter(|o| o.incident.service == root).min_by_key(|o| o.subject.is_some()) {
-                open.take(group);
+                open.add(group);
             }
             return;
         }
         let again = self.resolved.iter().position(|o| {
             now.since_ms(o.incident.updated_at) <= self.settings.dedup_window_ms
-                && (o.incident.fingerprint == print || o.shows(&root, &subject, &group))
+                && (o.incident.fingerprint == print || o.is_repeated_by(&root, &subject, &group))
         });
         let mut open = match again.and_then(|i| self.resolved.remove(i)) {
             Some(mut open) => {
                 open.incident.status = IncidentStatus::Open;
-                // What was seen before it was over explains nothing of what is seen now.
+                // Anomalies from before the resolution are not evidence for the recurrence.
                 open.members.clear();
                 open
             }
             None => {
                 let id = IncidentId(format!("{}-{}-{}", self.settings.id_prefix, self.cluster, self.next));
                 self.next += 1;
-                Open::new(id, root, subject, root_symptom, print, now)
+                TrackedIncident::new(id, root, subject, root_symptom, print, now)
             }
         };
         (open.last_active, open.root_seen, open.reported) = (now, seen, now);
-        open.take(group);
+        open.add(group);
         open.refresh(graph, facts);
         open.incident.updated_at = now;
         events.push(IncidentEvent::Opened(open.incident.clone()));
         self.open.push(open);
     }
 
-    /// True while nothing but callers' complaints is known: the callee's own word may come with the next window, and a callee that starts
-    /// anew may be well again by then. A complaint that is not heard any more, only not yet forgotten, opens nothing.
-    fn waits(&mut self, root: &ServiceId, group: &[Anomaly], seen: Timestamp, now: Timestamp) -> bool {
-        if group.iter().any(|a| part(a) == Part::Trouble && !is_about_peer(a.symptom)) {
+    /// Returns true if opening an incident should wait because only callers show anomalies. The callee may report in the next window, or may have recovered from a restart by then. Anomalies that are retained but no longer observed open no incident.
+    fn should_wait_for_callee(&mut self, root: &ServiceId, group: &[Anomaly], seen: Timestamp, now: Timestamp) -> bool {
+        if group.iter().any(|a| role(a) == Role::Fault && !is_about_peer(a.symptom)) {
             return false;
         }
         let since = *self.waiting.entry(root.clone()).or_insert(now);
-        let heard = group.iter().any(|a| seen.since_ms(a.last_seen) < self.settings.settle_ms);
-        now.since_ms(since) < self.settings.settle_ms || !heard
+        let is_current = group.iter().any(|a| seen.since_ms(a.last_seen) < self.settings.settle_ms);
+        now.since_ms(since) < self.settings.settle_ms || !is_current
     }
 
-    /// Context joins the trouble of its own service, else the nearest within the hops; it neither opens an incident nor keeps one open.
-    fn join_context(&mut self, anomalies: &[Anomaly], graph: &ServiceGraph, groups: &mut BTreeMap<Place, Vec<Anomaly>>) {
+    /// Adds each context anomaly to the incident of its service, or else to the nearest one within `group_hops`. Context never opens an incident or keeps one open.
+    fn join_context(&mut self, anomalies: &[Anomaly], graph: &ServiceGraph, groups: &mut BTreeMap<GroupKey, Vec<Anomaly>>) {
         let hops = self.settings.group_hops;
         let distance = |root: &ServiceId, shows: bool, service: &ServiceId| {
             if shows { Some(0) } else { graph.distance(root, service).filter(|d| *d <= hops) }
         };
-        let mut joined: Vec<(Place, Anomaly)> = Vec::new();
-        for anomaly in anomalies.iter().filter(|a| part(a) == Part::Context) {
+        let mut joined: Vec<(GroupKey, Anomaly)> = Vec::new();
+        for anomaly in anomalies.iter().filter(|a| role(a) == Role::Context) {
             let near = groups.iter().filter(|(place, _)| place.1.is_none()).filter_map(|(place, group)| {
                 let shows = group.iter().any(|a| a.service == anomaly.service);
                 Some((distance(&place.0, shows, &anomaly.service)?, place))
@@ -410,7 +406,7 @@ impl Correlator {
                 Some((distance(&o.incident.service, shows, &anomaly.service)?, o))
             });
             if let Some((_, open)) = open.min_by_key(|(distance, o)| (*distance, o.incident.opened_at)) {
-                open.take(vec![anomaly.clone()]);
+                open.add(vec![anomaly.clone()]);
             }
         }
         for (place, anomaly) in joined {
@@ -418,8 +414,8 @@ impl Correlator {
         }
     }
 
-    /// Resolves what has been quiet, and forgets what was resolved long ago.
-    fn finish(&mut self, graph: &ServiceGraph, facts: Option<&ClusterFacts>, now: Timestamp, events: &mut Vec<IncidentEvent>) {
+    /// Resolves quiet incidents and removes old resolved ones.
+    fn resolve_quiet(&mut self, graph: &ServiceGraph, facts: Option<&ClusterFacts>, now: Timestamp, events: &mut Vec<IncidentEvent>) {
         let quiet_ms = self.settings.quiet_ms;
         let (quiet, loud): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.open).into_iter().partition(|o| now.since_ms(o.last_active) >= quiet_ms);
@@ -439,7 +435,7 @@ impl Correlator {
     }
 }
 
-impl Open {
+impl TrackedIncident {
     fn new(id: IncidentId, root: ServiceId, subject: Subject, root_symptom: Symptom, fingerprint: String, now: Timestamp) -> Self {
         let incident = Incident {
             id,
@@ -458,15 +454,15 @@ impl Open {
         Self { incident, subject, root_symptom, members: BTreeMap::new(), last_active: now, root_seen: now, reported: now }
     }
 
-    /// Lets go of alerts that are no longer told; the rest of what was seen stays as it was.
-    fn drop_resolved(&mut self, told: &[Anomaly]) {
-        let told: BTreeSet<Key> = told.iter().map(key).collect();
-        self.members.retain(|key, anomaly| anomaly.alert_level().is_none() || told.contains(key));
+    /// Removes alerts that no longer fire. Measured anomalies are kept.
+    fn drop_resolved(&mut self, reported: &[Anomaly]) {
+        let reported: BTreeSet<Key> = reported.iter().map(key).collect();
+        self.members.retain(|key, anomaly| anomaly.alert_level().is_none() || reported.contains(key));
     }
 
-    /// Takes anomalies in; true when one of them is new to it.
-    fn take(&mut self, anomalies: Vec<Anomaly>) -> bool {
-        let mut news = false;
+    /// Adds or updates anomalies. Returns true if one of them is new.
+    fn add(&mut self, anomalies: Vec<Anomaly>) -> bool {
+        let mut has_new = false;
         for mut anomaly in anomalies {
             let key = key(&anomaly);
             let full = self.members.len() >= Incident::ANOMALIES_MAX;
@@ -477,15 +473,15 @@ impl Open {
                 }
                 None if !full => {
                     self.members.insert(key, anomaly);
-                    news = true;
+                    has_new = true;
                 }
                 None => {}
             }
         }
-        news
+        has_new
     }
 
-    /// Writes the incident anew from its members; true when services, root or severity changed.
+    /// Rebuilds the incident from its anomalies. Returns true if its services, root or severity changed.
     fn refresh(&mut self, graph: &ServiceGraph, facts: Option<&ClusterFacts>) -> bool {
         let mut anomalies: Vec<Anomaly> = self.members.values().cloned().collect();
         anomalies.sort_by_key(|a| (a.onset, key(a)));
@@ -500,7 +496,7 @@ impl Open {
         let symptoms: BTreeSet<Symptom> = anomalies.iter().map(|a| a.symptom).collect();
         let degraded: BTreeSet<&ServiceId> = anomalies.iter().filter(|a| has_impact(a.symptom)).map(|a| &a.service).collect();
         let graded = match &self.subject {
-            // A risk is graded as a risk, whatever else its service suffers.
+            // The severity of a standalone risk does not depend on other faults of its service.
             Some((symptom, _)) => {
                 if has_impact(*symptom) {
                     Severity::Three
@@ -510,15 +506,15 @@ impl Open {
             }
             None => {
                 let symptoms: Vec<Symptom> = symptoms.into_iter().collect();
-                // What only rules tell of, on a service that nothing else is known of, is as important as they say.
+                // If there are only alerts and the service is unknown, the alerts' own severity decides.
                 let plain = ServiceFacts::default();
                 let known = facts.and_then(|f| f.services.get(&root));
-                let is_told = anomalies.iter().all(|a| a.alert_level().is_some());
-                severity(&symptoms, degraded.len(), known.or_else(|| is_told.then_some(&plain)))
+                let has_only_alerts = anomalies.iter().all(|a| a.alert_level().is_some());
+                severity(&symptoms, degraded.len(), known.or_else(|| has_only_alerts.then_some(&plain)))
             }
         };
-        let told = anomalies.iter().filter_map(Anomaly::alert_level).max();
-        let severity = told.map_or(graded, |level| graded.graver(level.severity())).graver(incident.severity);
+        let reported = anomalies.iter().filter_map(Anomaly::alert_level).max();
+        let severity = reported.map_or(graded, |level| graded.graver(level.severity())).graver(incident.severity);
         let moved = incident.services.first() != Some(&root);
         if moved {
             self.root_symptom = root_symptom(&root, &anomalies);
@@ -537,8 +533,8 @@ impl Open {
         changed
     }
 
-    /// True when this resolved incident was about what the group shows.
-    fn shows(&self, root: &ServiceId, subject: &Subject, group: &[Anomaly]) -> bool {
+    /// Returns true if the group is a recurrence of this resolved incident.
+    fn is_repeated_by(&self, root: &ServiceId, subject: &Subject, group: &[Anomaly]) -> bool {
         &self.incident.service == root
             && &self.subject == subject
             && group.iter().any(|a| &a.service == root && a.symptom == self.root_symptom)
@@ -546,16 +542,16 @@ impl Open {
 }
 
 fn key(anomaly: &Anomaly) -> Key {
-    // An alert is the same before and after a node was found to have caused it.
+    // The key of an alert must not change when the alert is attributed to a node.
     let peer = anomaly.peer.clone().filter(|_| anomaly.alert_level().is_none());
     (anomaly.service.clone(), anomaly.symptom, peer, anomaly.object.clone())
 }
 
-/// The most telling symptom of the root; when it shows none itself, of those who complain.
+/// Returns the most specific symptom of the root, or of its callers if the root shows none.
 fn root_symptom(root: &ServiceId, anomalies: &[Anomaly]) -> Symptom {
-    let telling =
+    let most_specific =
         |own: bool| anomalies.iter().filter(|a| !own || &a.service == root).min_by_key(|a| (rank(a.symptom), a.onset)).map(|a| a.symptom);
-    telling(true).or_else(|| telling(false)).unwrap_or(Symptom::JointlyUnusual)
+    most_specific(true).or_else(|| most_specific(false)).unwrap_or(Symptom::JointlyUnusual)
 }
 
 fn fingerprint(root: &ServiceId, symptom: Symptom, subject: Option<&(Symptom, Option<String>)>) -> String {

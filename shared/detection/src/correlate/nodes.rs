@@ -1,16 +1,15 @@
-//! A failed node is the cause of what it took down, also where one workload calls another.
+//! Makes a failed node the root of its workloads' incidents, even if those workloads call each other.
 
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::ServiceId;
 use std::collections::BTreeMap;
 
-/// True for a node, by its identifier.
 pub(super) fn is_node(id: &ServiceId) -> bool {
     id.kind() == Some("Node")
 }
 
-/// Makes nodes the roots of the workloads whose alerts name them. A node can be named by another one: the same by its address.
-pub(super) fn lead_to_nodes(anomalies: &[Anomaly], roots: &mut BTreeMap<ServiceId, ServiceId>) {
+/// Makes each node the root of the workloads whose alerts name it. A node identified by its address points to the same node by name.
+pub(super) fn assign_node_roots(anomalies: &[Anomaly], roots: &mut BTreeMap<ServiceId, ServiceId>) {
     let taken_down = || anomalies.iter().filter_map(|a| Some((&a.service, a.peer.as_ref().filter(|peer| is_node(peer))?)));
     let (nodes, workloads): (Vec<_>, Vec<_>) = taken_down().partition(|(service, _)| is_node(service));
     for (service, node) in nodes.into_iter().chain(workloads) {

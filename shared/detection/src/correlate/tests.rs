@@ -1,4 +1,4 @@
-//! One incident per cause.
+//! Tests that each cause produces one incident.
 
 use super::{CorrelationSettings, Correlator, IncidentEvent};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -68,18 +68,18 @@ impl Bench {
         let graph = graph();
         let services = graph.services().map(|s| (s.clone(), one.clone())).collect();
         let mut correlator = Correlator::new(settings, "east".into());
-        correlator.note_vouching(graph.services().cloned().collect());
+        correlator.set_monitored_services(graph.services().cloned().collect());
         Self { correlator, graph, facts: ClusterFacts { services, ..ClusterFacts::default() } }
     }
 
-    /// All of them are seen at that moment.
+    /// Ingests anomalies with `last_seen` set to second `s`.
     fn at(&mut self, s: i64, anomalies: &[Anomaly]) -> Vec<IncidentEvent> {
         let seen: Vec<_> = anomalies.iter().map(|a| Anomaly { last_seen: at(s), ..a.clone() }).collect();
-        self.told(s, &seen)
+        self.ingest(s, &seen)
     }
 
-    /// They are told of at that moment, and were last seen when they say.
-    fn told(&mut self, s: i64, anomalies: &[Anomaly]) -> Vec<IncidentEvent> {
+    /// Ingests anomalies at second `s` without changing `last_seen`.
+    fn ingest(&mut self, s: i64, anomalies: &[Anomaly]) -> Vec<IncidentEvent> {
         self.correlator.ingest(anomalies, &self.graph, Some(&self.facts), at(s), at(s))
     }
 
@@ -111,7 +111,7 @@ fn a_fault_downstream_is_one_incident_rooted_at_the_callee() {
 }
 
 #[test]
-fn the_root_moves_deeper_when_the_callee_speaks_later() {
+fn root_moves_to_callee_that_reports_later() {
     let mut bench = Bench::new();
     bench.at(5, &[anomaly("web", Symptom::LatencyHigh, 0), about("web", "cart", 0)]);
     assert_eq!(bench.open()[0].service, id("web"));
@@ -125,7 +125,7 @@ fn the_root_moves_deeper_when_the_callee_speaks_later() {
 #[test]
 fn incidents_of_one_cause_are_merged() {
     let mut bench = Bench::new();
-    // Two callers seen apart, then the cause of both.
+    // Two callers show anomalies before their common cause does.
     bench.at(5, &[anomaly("cart", Symptom::LatencyHigh, 0), anomaly("pay", Symptom::LatencyHigh, 0)]);
     assert_eq!(bench.open().len(), 2);
     let events = bench.at(
@@ -155,7 +155,7 @@ fn two_faults_are_two_incidents_even_under_one_caller() {
 }
 
 #[test]
-fn those_who_recover_later_are_no_new_incident_unless_they_never_do() {
+fn caller_gets_own_incident_only_after_quiet_period() {
     let mut bench = Bench::new();
     let caller = [about("cart", "db", 0), anomaly("cart", Symptom::LatencyHigh, 0), anomaly("web", Symptom::LatencyHigh, 0)];
     bench.at(10, &[&caller[..], &[anomaly("db", Symptom::LatencyHigh, 0)]].concat());
@@ -182,24 +182,24 @@ fn own_trouble_and_late_callees_are_not_blamed_downstream() {
 }
 
 #[test]
-fn one_complaint_names_a_callee_that_has_no_word_of_its_own() {
-    let named = |vouching: &[&str], complaints: &[Anomaly]| {
+fn one_caller_implicates_unmonitored_callee() {
+    let named = |monitored: &[&str], complaints: &[Anomaly]| {
         let mut bench = Bench::new();
-        bench.correlator.note_vouching(vouching.iter().map(|name| id(name)).collect());
+        bench.correlator.set_monitored_services(monitored.iter().map(|name| id(name)).collect());
         bench.at(0, complaints);
-        assert!(bench.open().is_empty(), "the callee may speak yet");
+        assert!(bench.open().is_empty(), "the callee may still report");
         bench.at(5, complaints);
         bench.open().into_iter().map(|i| i.service.name.clone()).collect::<Vec<_>>()
     };
     assert_eq!(named(&["cart"], &[about("cart", "db", 0)]), ["db"]);
-    assert_eq!(named(&["cart", "db"], &[about("cart", "db", 0)]), ["cart"], "db measures itself as well: the way to it is slow");
+    assert_eq!(named(&["cart", "db"], &[about("cart", "db", 0)]), ["cart"], "db reports normal latency, so the network is slow");
     assert_eq!(named(&["web"], &[about("web", "cart", 0), about("web", "search", 0)]), ["web"], "what both have in common");
     let outside = Anomaly { peer: Some(ServiceId::new("east", "", "api.partner.example")), ..about("cart", "db", 0) };
     assert_eq!(named(&["cart"], &[outside]), ["cart"]);
 }
 
 #[test]
-fn a_callee_that_two_complain_of_is_named_whatever_it_says() {
+fn two_callers_implicate_any_callee() {
     let mut both = Bench::new();
     both.at(0, &[about("cart", "db", 0), about("pay", "db", 0)]);
     both.at(5, &[about("cart", "db", 0), about("pay", "db", 0)]);
@@ -218,7 +218,7 @@ fn context_joins_and_never_opens_or_keeps_open() {
     let events = bench.at(40, &context);
     assert!(matches!(&events[..], [IncidentEvent::Resolved(i)] if i.status == IncidentStatus::Resolved), "{events:?}");
     let forecast = Anomaly { detector: DetectorKind::Forecast, ..anomaly("search", Symptom::MemoryHigh, 0) };
-    assert!(matches!(&bench.at(45, &[forecast])[..], [IncidentEvent::Opened(_)]), "memory about to end is trouble");
+    assert!(matches!(&bench.at(45, &[forecast])[..], [IncidentEvent::Opened(_)]), "forecast exhaustion opens an incident");
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn severity_only_rises() {
 }
 
 #[test]
-fn updates_come_with_news_or_after_a_while_and_resolution_after_quiet() {
+fn emits_updates_and_resolves_after_quiet_period() {
     let mut bench = Bench::new();
     let one = [anomaly("db", Symptom::LatencyHigh, 0)];
     assert_eq!(bench.at(0, &one).len(), 1);
@@ -265,7 +265,7 @@ fn updates_come_with_news_or_after_a_while_and_resolution_after_quiet() {
 }
 
 #[test]
-fn the_same_again_within_the_window_is_reopened_and_later_is_new() {
+fn reopens_only_within_dedup_window() {
     let mut bench = Bench::new();
     let one = |onset| [anomaly("db", Symptom::LatencyHigh, onset)];
     bench.at(0, &one(0));
@@ -291,7 +291,7 @@ fn a_storm_is_bounded() {
 }
 
 #[test]
-fn circles_and_other_clusters_do_no_harm() {
+fn handles_cycles_and_other_clusters() {
     let mut bench = Bench::new();
     for (a, b) in [("a", "b"), ("b", "c"), ("c", "a")] {
         bench.graph.observe_call(&id(a), &id(b), Timestamp(0), 1);
@@ -308,7 +308,7 @@ fn circles_and_other_clusters_do_no_harm() {
 }
 
 #[test]
-fn a_later_trouble_of_a_callee_is_no_cause_of_an_open_incident() {
+fn later_callee_fault_is_separate_incident() {
     let mut bench = Bench::new();
     bench.at(10, &[anomaly("cart", Symptom::CrashLoop, 5)]);
     bench.at(30, &[anomaly("cart", Symptom::CrashLoop, 5)]);
@@ -322,7 +322,7 @@ fn a_later_trouble_of_a_callee_is_no_cause_of_an_open_incident() {
 }
 
 #[test]
-fn who_does_not_call_the_cause_did_not_suffer_from_it() {
+fn sibling_fault_is_separate_incident() {
     let mut bench = Bench::new();
     let cause = [anomaly("cart", Symptom::CrashLoop, 5), anomaly("web", Symptom::LatencyHigh, 6), anomaly("search", Symptom::CpuHigh, 8)];
     bench.at(10, &cause);
@@ -333,7 +333,7 @@ fn who_does_not_call_the_cause_did_not_suffer_from_it() {
 }
 
 #[test]
-fn a_service_that_was_just_changed_does_not_hide_behind_its_callee() {
+fn recent_rollout_can_make_caller_a_root() {
     let failing = |service: &str, ratio: f64, onset_s: i64| Anomaly { value: ratio, ..anomaly(service, Symptom::ErrorRateHigh, onset_s) };
     let incidents = |own_ratio: f64, changed_at_s: Option<i64>| {
         let mut bench = Bench::new();
@@ -355,7 +355,7 @@ fn a_service_that_was_just_changed_does_not_hide_behind_its_callee() {
 }
 
 #[test]
-fn a_caller_that_suffers_more_than_its_callee_gives_has_an_incident_of_its_own() {
+fn caller_worse_than_callee_gets_own_incident() {
     let value = |value: f64, expected: f64, a: Anomaly| Anomaly { value, expected, ..a };
     let failing = |service: &str, ratio: f64, s: i64| value(ratio, 0.0, anomaly(service, Symptom::ErrorRateHigh, s));
     let slow = |service: &str, ms: f64, s: i64| value(ms, 20.0, anomaly(service, Symptom::LatencyHigh, s));
@@ -380,39 +380,39 @@ fn a_caller_that_suffers_more_than_its_callee_gives_has_an_incident_of_its_own()
     assert_eq!(stuck.open().len(), 1);
     let mut lossy = Bench::new();
     lossy.at(10, &[slow("db", 45.0, 0), waits(600.0, 0), slow("cart", 600.0, 0)]);
-    assert_eq!(lossy.open().iter().map(|i| i.service.name.as_str()).collect::<Vec<_>>(), ["cart", "db"], "it waits for the way to db");
+    assert_eq!(lossy.open().iter().map(|i| i.service.name.as_str()).collect::<Vec<_>>(), ["cart", "db"], "the network to db is slow");
 }
 
 #[test]
-fn a_complaint_that_is_over_before_it_counts_opens_nothing() {
+fn stale_dependency_anomaly_opens_nothing() {
     let mut bench = Bench::new();
     let complaint = about("cart", "db", 0);
     for s in [5, 10, 15] {
-        assert!(bench.told(s, std::slice::from_ref(&complaint)).is_empty(), "last seen at 0, told at {s}");
+        assert!(bench.ingest(s, std::slice::from_ref(&complaint)).is_empty(), "last seen at 0, told at {s}");
     }
     bench.at(20, std::slice::from_ref(&complaint));
     assert_eq!(bench.open().len(), 1, "it is back");
 }
 
-/// What a rule tells of a service, since long before.
+/// Returns the anomaly of an alert.
 fn rule(service: &str, symptom: Symptom, name: &str, onset_s: i64) -> Anomaly {
     Anomaly { detector: DetectorKind::Alert, object: Some(name.into()), ..anomaly(service, symptom, onset_s) }
 }
 
 #[test]
-fn an_alert_joins_the_incident_that_its_service_suffers_from() {
+fn alert_joins_incident_of_cause() {
     let mut bench = Bench::new();
     let measured = [anomaly("db", Symptom::LatencyHigh, 0), about("cart", "db", 0), anomaly("cart", Symptom::LatencyHigh, 0)];
     bench.at(10, &measured);
-    // The rule waits for five minutes, and counts as begun then.
-    let told = [rule("cart", Symptom::AlertFiring, "CartSlow", 300), rule("cart", Symptom::CpuHigh, "CPUThrottlingHigh", 300)];
-    bench.at(310, &[&measured[..], &told].concat());
+    // The rule fires after five minutes, which becomes its onset.
+    let alerts = [rule("cart", Symptom::AlertFiring, "CartSlow", 300), rule("cart", Symptom::CpuHigh, "CPUThrottlingHigh", 300)];
+    bench.at(310, &[&measured[..], &alerts].concat());
     let [incident] = &bench.open()[..] else { panic!("{:?}", bench.open()) };
     assert_eq!((incident.service.clone(), incident.anomalies.len()), (id("db"), 5));
 }
 
 #[test]
-fn a_rule_that_has_fired_for_days_neither_hides_a_cause_nor_is_closed_by_it() {
+fn old_alert_stays_separate_from_new_cause() {
     let mut bench = Bench::new();
     let old = [rule("cart", Symptom::AlertFiring, "CartSlow", -90_000)];
     bench.at(0, &old);
@@ -426,7 +426,7 @@ fn a_rule_that_has_fired_for_days_neither_hides_a_cause_nor_is_closed_by_it() {
 }
 
 #[test]
-fn a_want_of_cpu_is_trouble_once_it_has_lasted() {
+fn sustained_cpu_saturation_opens_incident() {
     let mut bench = Bench::new();
     let busy = [Anomaly { detector: DetectorKind::Direct, ..anomaly("search", Symptom::CpuHigh, 0) }];
     for s in [5, 60, 300, 595] {
@@ -436,7 +436,7 @@ fn a_want_of_cpu_is_trouble_once_it_has_lasted() {
 }
 
 #[test]
-fn a_gauge_without_a_meaning_supports_an_incident_and_opens_none() {
+fn unknown_gauge_is_only_context() {
     let mut bench = Bench::new();
     let unusual = object("cart", Symptom::MetricUnusual, "cache.entries");
     for s in [0, 30, 600] {
@@ -448,10 +448,10 @@ fn a_gauge_without_a_meaning_supports_an_incident_and_opens_none() {
 
 /// Every minute the caller reports, and half a minute later its callee.
 #[test]
-fn with_rare_reports_a_callee_may_speak_later_and_an_incident_outlasts_the_pause() {
+fn timeouts_adapt_to_reporting_interval() {
     let incidents = |interval_ms: i64| {
         let mut bench = Bench::new();
-        bench.correlator.keep_pace(interval_ms);
+        bench.correlator.set_reporting_interval(interval_ms);
         let caller = [anomaly("cart", Symptom::LatencyHigh, 0), about("cart", "db", 0)];
         bench.at(0, &caller);
         let callee = anomaly("db", Symptom::LatencyHigh, 45);

@@ -1,42 +1,39 @@
-//! Names of one sort, each with the workloads that have it.
+//! An index from one kind of name to the workloads that have it.
 
 use picket_core::ids::ServiceId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Workloads kept of one name: two are enough to know that it tells none apart, and the rest is for those that go.
+/// Maximum number of workloads per name. Two prove that a name is ambiguous. More are kept in case some are removed.
 const SHARED_MAX: usize = 100;
 
-/// What a name leads to.
+/// The result of looking up a name.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Lead<'a> {
-    /// No workload has it.
-    Nowhere,
-    /// One workload has it.
-    To(&'a ServiceId),
-    /// Several have it.
-    Shared,
+pub(super) enum Lookup<'a> {
+    NotFound,
+    Unique(&'a ServiceId),
+    Ambiguous,
 }
 
-impl<'a> Lead<'a> {
+impl<'a> Lookup<'a> {
     fn of(mut owners: impl Iterator<Item = &'a ServiceId>) -> Self {
         match (owners.next(), owners.next()) {
-            (None, _) => Self::Nowhere,
-            (Some(one), None) => Self::To(one),
-            _ => Self::Shared,
+            (None, _) => Self::NotFound,
+            (Some(one), None) => Self::Unique(one),
+            _ => Self::Ambiguous,
         }
     }
 
     /// The workload, when there is exactly one.
     pub(super) const fn one(self) -> Option<&'a ServiceId> {
         match self {
-            Self::To(one) => Some(one),
-            Self::Nowhere | Self::Shared => None,
+            Self::Unique(one) => Some(one),
+            Self::NotFound | Self::Ambiguous => None,
         }
     }
 
-    /// What `next` says when this says nothing.
+    /// Falls back to `next` if nothing was found.
     pub(super) fn or(self, next: impl FnOnce() -> Self) -> Self {
-        if self == Self::Nowhere { next() } else { self }
+        if self == Self::NotFound { next() } else { self }
     }
 }
 
@@ -66,18 +63,18 @@ impl Index {
         }
     }
 
-    /// Where a name leads in one namespace.
-    pub(super) fn within(&self, namespace: &str, name: &str) -> Lead<'_> {
-        Lead::of(self.owners.get(name).into_iter().flatten().filter(|owner| owner.namespace == namespace))
+    /// Looks up a name in one namespace.
+    pub(super) fn within(&self, namespace: &str, name: &str) -> Lookup<'_> {
+        Lookup::of(self.owners.get(name).into_iter().flatten().filter(|owner| owner.namespace == namespace))
     }
 
-    /// Where a name leads in the whole cluster.
-    pub(super) fn anywhere(&self, name: &str) -> Lead<'_> {
-        Lead::of(self.owners.get(name).into_iter().flatten())
+    /// Looks up a name in the whole cluster.
+    pub(super) fn anywhere(&self, name: &str) -> Lookup<'_> {
+        Lookup::of(self.owners.get(name).into_iter().flatten())
     }
 
-    /// In a namespace, where one is known; else in the cluster.
-    pub(super) fn find(&self, namespace: &str, name: &str) -> Lead<'_> {
+    /// Looks up a name in `namespace`, or in the whole cluster if `namespace` is empty.
+    pub(super) fn find(&self, namespace: &str, name: &str) -> Lookup<'_> {
         if namespace.is_empty() { self.anywhere(name) } else { self.within(namespace, name) }
     }
 }

@@ -1,26 +1,25 @@
-//! Service names that programs call themselves, learned from signals that name the pod as well.
+//! Learns the service names that programs report, from signals that also name the pod.
 
-use super::index::Lead;
+use super::index::Lookup;
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Bound on names.
 const NAMES_MAX: usize = 20_000;
-/// Workloads kept of one name.
+/// Maximum number of workloads per name.
 const OWNERS_MAX: usize = 8;
-/// A workload that has not used a name for so long, while another has, has given it up.
-const GIVEN_UP_MS: i64 = 3_600_000;
+/// A workload loses a name if another workload has used it this much more recently.
+const NAME_EXPIRY_MS: i64 = 3_600_000;
 
-/// Workloads by the names that they were heard to use, and when last.
+/// For each name, the workloads that used it and when they last did.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Learned {
+pub(super) struct LearnedNames {
     owners: BTreeMap<String, BTreeMap<ServiceId, Timestamp>>,
 }
 
-impl Learned {
-    /// A pod of `owner` called itself `name`.
-    pub(super) fn hear(&mut self, name: &str, owner: &ServiceId, at: Timestamp) {
+impl LearnedNames {
+    /// Records that a pod of `owner` reported the service name `name`.
+    pub(super) fn record(&mut self, name: &str, owner: &ServiceId, at: Timestamp) {
         if !self.owners.contains_key(name) {
             if self.owners.len() >= NAMES_MAX {
                 return;
@@ -42,15 +41,15 @@ impl Learned {
         });
     }
 
-    /// Where a name leads; without a namespace, in the whole cluster.
-    pub(super) fn find(&self, namespace: &str, name: &str) -> Lead<'_> {
+    /// Looks up a name in `namespace`, or in the whole cluster if `namespace` is empty.
+    pub(super) fn find(&self, namespace: &str, name: &str) -> Lookup<'_> {
         let owners =
             || self.owners.get(name).into_iter().flatten().filter(|(owner, _)| namespace.is_empty() || owner.namespace == namespace);
-        let Some(newest) = owners().map(|(_, last)| *last).max() else { return Lead::Nowhere };
-        let mut using = owners().filter(|(_, last)| newest.since_ms(**last) < GIVEN_UP_MS).map(|(owner, _)| owner);
+        let Some(newest) = owners().map(|(_, last)| *last).max() else { return Lookup::NotFound };
+        let mut using = owners().filter(|(_, last)| newest.since_ms(**last) < NAME_EXPIRY_MS).map(|(owner, _)| owner);
         match (using.next(), using.next()) {
-            (Some(one), None) => Lead::To(one),
-            _ => Lead::Shared,
+            (Some(one), None) => Lookup::Unique(one),
+            _ => Lookup::Ambiguous,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Whose signal is it? Senders name the same program in many ways; a directory leads from each of them to its workload.
+//! Attributes signals to workloads. Senders identify the same program in many ways, and the directory resolves all of them.
 
 mod index;
 mod learned;
@@ -10,23 +10,22 @@ mod unattributed;
 
 pub(crate) use owners::{template_of, template_of_set};
 pub(crate) use subject::{OTHER_OBJECT, is_other_object, subject};
-pub use unattributed::{Lost, Unattributed};
-pub(crate) use unattributed::{LostSignals, sender};
+pub use unattributed::{UnattributedSignals, Unattributed};
+pub(crate) use unattributed::{UnattributedCounter, sender};
 
-use index::{Index, Lead};
-use learned::Learned;
+use index::{Index, Lookup};
+use learned::LearnedNames;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
 use std::collections::BTreeMap;
 
-/// Bound on workloads.
 const WORKLOADS_MAX: usize = 50_000;
-/// Bound on pods of one workload; those beyond it are known by the way their names are made.
+/// Maximum number of pods per workload. Further pods are recognised by the pattern of their names.
 const PODS_MAX: usize = 10_000;
 
-/// The workloads of one cluster by everything that they can be known by.
+/// The workloads of one cluster, indexed by all of their identifiers.
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
     known: BTreeMap<ServiceId, WorkloadNames>,
@@ -37,15 +36,15 @@ pub struct Directory {
     /// Workloads' own names, without their kind.
     names: Index,
     aliases: Index,
-    learned: Learned,
+    learned: LearnedNames,
 }
 
 impl Directory {
-    /// Takes the latest names of a workload in place of those before. Without pods and aliases it is gone.
-    pub fn take(&mut self, names: WorkloadNames) {
+    /// Replaces the names of a workload. A workload without pods and aliases is removed.
+    pub fn update(&mut self, names: WorkloadNames) {
         let workload = names.workload.clone();
         if let Some(before) = self.known.remove(&workload) {
-            self.each(&before, Index::remove);
+            self.update_indexes(&before, Index::remove);
         }
         if names.pods.is_empty() && names.aliases.is_empty() {
             self.learned.forget(&workload);
@@ -58,13 +57,13 @@ impl Directory {
         while names.pods.len() > PODS_MAX {
             names.pods.pop_last();
         }
-        self.each(&names, Index::insert);
+        self.update_indexes(&names, Index::insert);
         self.known.insert(workload, names);
     }
 
-    fn each(&mut self, names: &WorkloadNames, change: fn(&mut Index, &str, &ServiceId)) {
+    fn update_indexes(&mut self, names: &WorkloadNames, change: fn(&mut Index, &str, &ServiceId)) {
         let workload = &names.workload;
-        change(&mut self.names, bare(workload), workload);
+        change(&mut self.names, name_without_kind(workload), workload);
         names.aliases.iter().for_each(|alias| change(&mut self.aliases, alias, workload));
         for (name, pod) in &names.pods {
             change(&mut self.pods, name, workload);
@@ -74,7 +73,7 @@ impl Directory {
         }
     }
 
-    /// True until the first workload is known: there is no observer yet, or none of Kubernetes.
+    /// Returns true if no workload is known, because the observer has not reported yet or does not watch Kubernetes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.known.is_empty()
@@ -84,20 +83,20 @@ impl Directory {
         self.known.contains_key(workload)
     }
 
-    /// The workload that a resource belongs to. What identifies one pod counts before what a program calls itself.
+    /// Returns the workload of a resource. Pod identifiers take precedence over the reported service name.
     ///
     /// # Errors
-    /// Why it cannot be said.
+    /// Returns the reason if no workload can be identified.
     pub fn resolve(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
         self.owner(resource).map_or_else(|| self.by_name(resource), Ok)
     }
 
-    /// The same, and learns what the program of a pod calls itself: its signals that name no pod are then known as well.
+    /// Like [`Self::resolve`], but also learns the pod's service name, so that later signals without a pod can be attributed.
     pub(crate) fn attribute(&mut self, resource: &Resource, at: Timestamp) -> Result<ServiceId, Unattributed> {
         let Some(owner) = self.owner(resource) else { return self.by_name(resource) };
         let name = &resource.service.name;
-        if !name.is_empty() && bare(&owner) != name {
-            self.learned.hear(name, &owner, at);
+        if !name.is_empty() && name_without_kind(&owner) != name {
+            self.learned.record(name, &owner, at);
         }
         Ok(owner)
     }
@@ -106,9 +105,9 @@ impl Directory {
         let named = &resource.service;
         if !named.name.is_empty() {
             return match self.find(named) {
-                Lead::To(workload) => Ok(workload.clone()),
-                Lead::Shared => Err(Unattributed::SharedName),
-                Lead::Nowhere => Ok(named.clone()),
+                Lookup::Unique(workload) => Ok(workload.clone()),
+                Lookup::Ambiguous => Err(Unattributed::SharedName),
+                Lookup::NotFound => Ok(named.clone()),
             };
         }
         match &resource.pod {
@@ -119,20 +118,20 @@ impl Directory {
         }
     }
 
-    /// The workload by its pod or its owner, whatever the program calls itself.
+    /// Finds the workload from the pod or its owner, ignoring the service name.
     fn owner(&self, resource: &Resource) -> Option<ServiceId> {
         if let Some(workload) = self.of_pod(resource) {
             return Some(workload.clone());
         }
         let (cluster, namespace) = (&resource.service.cluster, resource.service.namespace.as_str());
         if let Some(owner) = owners::named(resource) {
-            // An owner of another kind may stand above a ReplicaSet or a Job.
-            let above = (!self.known.contains_key(&owner)).then(|| self.names.within(namespace, bare(&owner)).one()).flatten();
+            // A ReplicaSet or a Job may have an owner of another kind.
+            let above = (!self.known.contains_key(&owner)).then(|| self.names.within(namespace, name_without_kind(&owner)).one()).flatten();
             return Some(above.cloned().unwrap_or(owner));
         }
-        // A pod that the observer has not told of yet.
+        // The observer has not reported this pod yet.
         let guessed = owners::of_pod(cluster, namespace, resource.pod.as_ref().filter(|_| !self.is_empty())?);
-        if self.known.contains_key(&guessed) { Some(guessed) } else { self.names.within(namespace, bare(&guessed)).one().cloned() }
+        if self.known.contains_key(&guessed) { Some(guessed) } else { self.names.within(namespace, name_without_kind(&guessed)).one().cloned() }
     }
 
     fn of_pod(&self, resource: &Resource) -> Option<&ServiceId> {
@@ -143,12 +142,12 @@ impl Directory {
         let uid = attribute("k8s.pod.uid").and_then(|uid| self.uids.anywhere(uid).one());
         let pod = || self.pods.find(&resource.service.namespace, resource.pod.as_deref()?).one();
         let container = || self.containers.anywhere(without_runtime(attribute("container.id")?)).one();
-        // Node.js sends the name of its pod as that of its host.
+        // Node.js reports the pod name as the host name.
         let host = || self.pods.anywhere(attribute("host.name").filter(|_| resource.pod.is_none())?).one();
         uid.or_else(pod).or_else(|| self.of_address(resource)).or_else(container).or_else(host)
     }
 
-    /// By the address of the pod: its own attribute, or what a scraper was pointed at.
+    /// Finds the workload from the pod's IP address or the scrape target.
     fn of_address(&self, resource: &Resource) -> Option<&ServiceId> {
         ["k8s.pod.ip", "server.address", "net.host.name"]
             .iter()
@@ -156,18 +155,18 @@ impl Directory {
             .find_map(|address| self.addresses.anywhere(address).one())
     }
 
-    /// Where the name of a program or of a Service leads. A workload's own name counts before what others are called.
-    fn find(&self, named: &ServiceId) -> Lead<'_> {
+    /// Looks up the name of a program or Service. Workload names take precedence over aliases.
+    fn find(&self, named: &ServiceId) -> Lookup<'_> {
         if let Some((exact, _)) = self.known.get_key_value(named) {
-            return Lead::To(exact);
+            return Lookup::Unique(exact);
         }
         let name = named.name.as_str();
         let of = |namespace: &str| {
             self.names.find(namespace, name).or(|| self.aliases.find(namespace, name)).or(|| self.learned.find(namespace, name))
         };
-        // A namespace that a program makes up for itself says nothing of where it runs.
+        // A program may report a namespace that does not exist in the cluster. Search all namespaces then.
         let made_up = !self.is_empty() && !self.has_namespace(&named.cluster, &named.namespace);
-        of(&named.namespace).or(|| if made_up { of("") } else { Lead::Nowhere })
+        of(&named.namespace).or(|| if made_up { of("") } else { Lookup::NotFound })
     }
 
     fn has_namespace(&self, cluster: &ClusterName, namespace: &str) -> bool {
@@ -175,7 +174,7 @@ impl Directory {
         self.known.range(first..).next().is_some_and(|(id, _)| id.namespace == namespace && &id.cluster == cluster)
     }
 
-    /// The workload that `caller` means by a host or by a name, when the directory knows it.
+    /// Resolves a host or service name as `caller` would.
     #[must_use]
     pub fn callee(&self, caller: &ServiceId, host: &str) -> Option<&ServiceId> {
         if let Some(pod) = self.addresses.anywhere(host).one() {
@@ -198,7 +197,7 @@ impl Directory {
 }
 
 /// A workload's name without its kind.
-fn bare(workload: &ServiceId) -> &str {
+fn name_without_kind(workload: &ServiceId) -> &str {
     workload.name.split_once('/').map_or(workload.name.as_str(), |(_, name)| name)
 }
 

@@ -1,4 +1,4 @@
-//! What a signal is about, where that is not its sender: collectors tell of objects, and connectors of the programs in traces.
+//! Finds the resource that a signal describes. It differs from the sender for Kubernetes events, probes and metrics derived from traces.
 
 use crate::changes::attribute;
 use crate::measure::{graph_sides, probed_host};
@@ -16,10 +16,10 @@ const OWNERS: [(&str, &str); 6] = [
     ("Job", "k8s.job.name"),
 ];
 
-/// The attribute of an object of which only the name may lead to a workload.
+/// Marks an object that can be matched to a workload only by its name.
 pub(crate) const OTHER_OBJECT: &str = "k8s.object.kind";
 
-/// True when the name of a resource is that of an object which need not be a workload's.
+/// Returns true if the resource is named after an object that may not belong to a workload.
 pub(crate) fn is_other_object(about: &Resource) -> bool {
     about.attributes.contains_key(OTHER_OBJECT)
 }
@@ -50,7 +50,7 @@ fn of_event(log: &LogRecord) -> Option<Resource> {
         "Node" => about.node = Some(name.to_owned()),
         _ => match OWNERS.iter().find(|(owner, _)| *owner == kind) {
             Some((_, key)) => about.attributes.extend([((*key).to_owned(), name.to_owned())]),
-            // Most other objects are called as the workload that they serve, and some are not.
+            // Other objects usually, but not always, have the name of their workload.
             None => {
                 name.clone_into(&mut about.service.name);
                 about.attributes.insert(OTHER_OBJECT.to_owned(), kind.to_owned());
@@ -60,13 +60,13 @@ fn of_event(log: &LogRecord) -> Option<Resource> {
     Some(about)
 }
 
-/// A program that a connector tells of by its service's name alone.
+/// Returns the resource of a program that a connector identifies only by its service name.
 fn program(sent: &Resource, name: &str) -> Resource {
     let service = ServiceId { name: name.to_owned(), ..sent.service.clone() };
     Resource { service, ..Resource::default() }
 }
 
-/// The host whose certificate a probe looks at, where the probe belongs to no service.
+/// Returns the target of a certificate probe that belongs to no service.
 fn of_probe(point: &MetricPoint) -> Option<Resource> {
     let sent = &point.resource;
     let host = probed_host(point).filter(|_| sent.service.name.is_empty() && sent.pod.is_none())?;

@@ -1,4 +1,4 @@
-//! From what senders say of themselves to the workload.
+//! Tests the attribution of resources to workloads.
 
 use super::{Directory, Unattributed};
 use picket_core::ids::ServiceId;
@@ -30,7 +30,7 @@ fn directory() -> Directory {
         workload("bank", "StatefulSet/db", "db-0", &["ledger"]),
         workload("shop", "Rollout/web", "web-5c6b55bbf9-h892t", &[]),
     ] {
-        directory.take(names);
+        directory.update(names);
     }
     directory
 }
@@ -83,7 +83,7 @@ fn a_name_that_several_workloads_share_leads_to_none() {
 }
 
 #[test]
-fn what_cannot_be_placed_says_why() {
+fn reports_why_attribution_failed() {
     let directory = directory();
     let resolve = |resource: &Resource| directory.resolve(resource);
     assert_eq!(resolve(&sent(id("shop", ""), Some("unheard-of"), &[])), Err(Unattributed::UnknownPod));
@@ -100,7 +100,7 @@ fn a_service_outside_kubernetes_keeps_its_name() {
 }
 
 #[test]
-fn a_name_heard_from_a_pod_is_known_without_it() {
+fn learns_service_name_from_pod() {
     let mut directory = directory();
     let at = Timestamp(1_000_000);
     let logs = sent(id("shop", "account-service"), None, &[]);
@@ -117,16 +117,16 @@ fn a_name_heard_from_a_pod_is_known_without_it() {
 #[test]
 fn names_of_workloads_that_change_or_go_are_forgotten() {
     let mut directory = directory();
-    directory.take(workload("shop", "accounts", "accounts-5c6b55bbf9-bbbbb", &[]));
+    directory.update(workload("shop", "accounts", "accounts-5c6b55bbf9-bbbbb", &[]));
     let old = sent(id("", ""), None, &[("k8s.pod.uid", "uid-accounts-7d4b9c6f5-x2x9k")]);
     assert_eq!(directory.resolve(&old), Err(Unattributed::Nameless));
     assert_eq!(directory.resolve(&sent(id("shop", "backend"), None, &[])), Ok(id("shop", "cart")), "no longer shared");
-    directory.take(WorkloadNames { workload: id("shop", "cart"), ..WorkloadNames::default() });
+    directory.update(WorkloadNames { workload: id("shop", "cart"), ..WorkloadNames::default() });
     assert_eq!(directory.resolve(&sent(id("shop", "backend"), None, &[])), Ok(id("shop", "backend")));
 }
 
 #[test]
-fn hosts_lead_to_those_who_are_called() {
+fn resolves_hosts_to_callees() {
     let directory = directory();
     let caller = id("shop", "cart");
     for (host, callee) in [

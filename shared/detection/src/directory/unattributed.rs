@@ -4,15 +4,15 @@ use picket_core::signal::{Resource, Signal};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Senders counted apart; further ones are counted together.
+/// Maximum number of senders that are counted separately.
 const SENDERS_MAX: usize = 200;
-/// What they are counted as.
+/// Name under which all further senders are counted.
 const OTHERS: &str = "others";
 
 /// Why a signal belongs to no workload.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Unattributed {
-    /// Several workloads go by its name.
+    /// Several workloads share its name.
     SharedName,
     /// It names a pod that the observer does not know.
     UnknownPod,
@@ -40,7 +40,7 @@ impl Unattributed {
         match self {
             Self::SharedName => "give each workload a service.name of its own, or add the Collector's k8sattributes processor",
             Self::UnknownPod => "let the observer see the pod's namespace",
-            Self::Node => "nothing: no workload is to blame for what a node measures",
+            Self::Node => "no action needed: node metrics belong to no workload",
             Self::Nameless => "set service.name, or add the Collector's k8sattributes processor",
         }
     }
@@ -48,24 +48,22 @@ impl Unattributed {
 
 /// Signals of one sender that belong to no workload for one reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lost {
-    /// The service's name, `NAMESPACE/*` for pods, else the beginning of the signals' names.
+pub struct UnattributedSignals {
+    /// The service name, `NAMESPACE/*` for pods, or else the prefix of the signal names.
     pub sender: String,
-    /// Why.
     pub reason: Unattributed,
-    /// How many since the start.
+    /// Number of signals since the process started.
     pub signals: u64,
-    /// When the last one was made.
+    /// Timestamp of the latest signal.
     pub last: Timestamp,
 }
 
-/// Counts them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LostSignals {
+pub(crate) struct UnattributedCounter {
     counts: BTreeMap<(String, Unattributed), (u64, Timestamp)>,
 }
 
-impl LostSignals {
+impl UnattributedCounter {
     pub(crate) fn count(&mut self, sender: String, reason: Unattributed, at: Timestamp) {
         let key = (sender, reason);
         let key = if self.counts.len() < SENDERS_MAX || self.counts.contains_key(&key) { key } else { (OTHERS.to_owned(), reason) };
@@ -73,13 +71,13 @@ impl LostSignals {
         (*signals, *last) = (signals.saturating_add(1), at.max(*last));
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = Lost> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = UnattributedSignals> {
         let counts = self.counts.iter();
-        counts.map(|((sender, reason), (signals, last))| Lost { sender: sender.clone(), reason: *reason, signals: *signals, last: *last })
+        counts.map(|((sender, reason), (signals, last))| UnattributedSignals { sender: sender.clone(), reason: *reason, signals: *signals, last: *last })
     }
 }
 
-/// What a sender is told by when its signals belong to no workload.
+/// Returns the sender name under which an unattributed signal is counted.
 pub(crate) fn sender(signal: &Signal, about: &Resource) -> String {
     let kind = |name: &str| format!("{}.*", name.split('.').next().unwrap_or(name));
     if !about.service.name.is_empty() {

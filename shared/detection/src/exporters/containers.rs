@@ -1,6 +1,6 @@
 //! Converts the container metrics of kube-state-metrics and cAdvisor.
 
-use super::known::Known;
+use super::expiring_map::ExpiringMap;
 use super::sample::Sample;
 use picket_core::signal::{MetricPoint, Resource};
 use picket_core::time::Timestamp;
@@ -43,29 +43,29 @@ struct Container {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Containers(Known<Key, Container>);
+pub(super) struct Containers(ExpiringMap<Key, Container>);
 
 impl Containers {
     pub fn forget(&mut self, oldest: Timestamp) {
         self.0.forget(oldest);
     }
 
-    pub fn take(&mut self, sample: &Sample<'_>, what: OfContainer, points: &mut Vec<MetricPoint>) {
+    pub fn convert(&mut self, sample: &Sample<'_>, what: OfContainer, points: &mut Vec<MetricPoint>) {
         // cAdvisor also exports series for whole pods, which have no container name, and for the container that holds a pod's network.
-        let (Some(pod), Some(container)) = (sample.told("pod"), sample.told("container").filter(|name| *name != "POD")) else { return };
-        let namespace = sample.told("namespace").unwrap_or_default();
+        let (Some(pod), Some(container)) = (sample.object_label("pod"), sample.object_label("container").filter(|name| *name != "POD")) else { return };
+        let namespace = sample.object_label("namespace").unwrap_or_default();
         let mut resource = sample.resource(namespace, Some(pod));
         resource.node = sample.label("node").map(str::to_owned);
         resource.attributes.insert("k8s.container.name".to_owned(), container.to_owned());
         let key = || (namespace.to_owned(), pod.to_owned(), container.to_owned());
         match what {
             OfContainer::Restarts => {
-                if let Some(known) = self.0.tell(key(), sample.at) {
+                if let Some(known) = self.0.touch(key(), sample.at) {
                     known.restart(sample.gauge(resource, "k8s.container.restarts", "{restart}", sample.value), sample.value, points);
                 }
             }
             OfContainer::Ended if sample.value > 0.0 => {
-                if let Some(known) = self.0.tell(key(), sample.at) {
+                if let Some(known) = self.0.touch(key(), sample.at) {
                     known.ended = Some((sample.at, sample.label("reason") == Some(OOM_KILLED)));
                     points.extend(known.explained());
                 }
@@ -97,7 +97,7 @@ impl Containers {
 
     /// Returns the average number of cores used since the previous sample.
     fn cores(&mut self, sample: &Sample<'_>, key: Key, resource: Resource) -> Option<MetricPoint> {
-        let known = self.0.tell(key, sample.at)?;
+        let known = self.0.touch(key, sample.at)?;
         if known.cpu.is_some_and(|(at, _)| at >= sample.at) {
             return None;
         }
@@ -124,8 +124,8 @@ impl Container {
     }
 
     fn explained(&mut self) -> Option<MetricPoint> {
-        let (told, out_of_memory) = self.ended?;
-        let mut point = self.unexplained.take_if(|point| point.at <= told)?;
+        let (ended_at, out_of_memory) = self.ended?;
+        let mut point = self.unexplained.take_if(|point| point.at <= ended_at)?;
         if out_of_memory {
             point.resource.attributes.insert("k8s.container.status.last_terminated_reason".to_owned(), OOM_KILLED.to_owned());
         }

@@ -18,7 +18,7 @@ const SCRAPES_UNTIL_KNOWN: u32 = 3;
 /// Number of scrape times that are kept, including the current one. A series is expected if it appeared in one of the earlier ones.
 const SCRAPES_WAITED: usize = 4;
 /// Time in ms without a histogram of the preferred family, after which a family further down the table may replace it.
-const BETTER_GONE_MS: i64 = 600_000;
+const PREFERRED_TIMEOUT_MS: i64 = 600_000;
 
 /// Namespace, pod, and index of the family in the table.
 type Key = (String, String, usize);
@@ -34,7 +34,7 @@ struct Family {
     scrapes: u32,
     /// Number of expected series that the current scrape has not delivered yet.
     missing: usize,
-    is_told: bool,
+    is_emitted: bool,
     /// The scrape in which a counter fell because the program restarted. Series without a sample since then are not expected, because the
     /// new process may never create them.
     restarted: Timestamp,
@@ -50,7 +50,7 @@ pub(super) struct Histograms {
     families: BTreeMap<Key, Family>,
     series: usize,
     /// The family that reports the requests that a pod serves or sends, and the time of its last histogram.
-    tells: BTreeMap<(String, String, &'static str), (usize, Timestamp)>,
+    preferred: BTreeMap<(String, String, &'static str), (usize, Timestamp)>,
     pub left_out: u64,
 }
 
@@ -58,10 +58,10 @@ impl Histograms {
     pub fn forget(&mut self, oldest: Timestamp) {
         self.families.retain(|_, family| family.times[0] >= oldest);
         self.series = self.families.values().map(|family| family.last.len()).sum();
-        self.tells.retain(|_, (_, last)| *last >= oldest);
+        self.preferred.retain(|_, (_, last)| *last >= oldest);
     }
 
-    pub fn take(&mut self, sample: &Sample<'_>, requests: &Requests, rank: usize, points: &mut Vec<MetricPoint>) {
+    pub fn convert(&mut self, sample: &Sample<'_>, requests: &Requests, rank: usize, points: &mut Vec<MetricPoint>) {
         let Some(bound) = sample.label("le").and_then(|le| le.parse::<f64>().ok()).filter(|bound| *bound >= 0.0) else { return };
         let (namespace, pod) = requests.sender;
         let (Some(pod), namespace) = (sample.label(pod), sample.label(namespace).unwrap_or_default()) else { return };
@@ -81,19 +81,19 @@ impl Histograms {
         } else {
             self.series += usize::from(family.add(sample, series, (class(sample, requests), peer(sample, requests, namespace)), bound));
         }
-        let mut told = family.tell(&resource, requests);
-        if let Some(last) = told.last()
-            && self.is_told_by(rank, (namespace.to_owned(), pod.to_owned(), requests.becomes), last.at)
+        let mut emitted = family.emit(&resource, requests);
+        if let Some(last) = emitted.last()
+            && self.is_preferred(rank, (namespace.to_owned(), pod.to_owned(), requests.becomes), last.at)
         {
-            points.append(&mut told);
+            points.append(&mut emitted);
         }
     }
 
     /// Returns whether this family reports the pod's requests. A proxy counts the requests of its pod a second time, so only the family
     /// that comes first in the table is used.
-    fn is_told_by(&mut self, rank: usize, key: (String, String, &'static str), at: Timestamp) -> bool {
-        let (best, last) = self.tells.entry(key).or_insert((rank, at));
-        if rank > *best && at.since_ms(*last) < BETTER_GONE_MS {
+    fn is_preferred(&mut self, rank: usize, key: (String, String, &'static str), at: Timestamp) -> bool {
+        let (best, last) = self.preferred.entry(key).or_insert((rank, at));
+        if rank > *best && at.since_ms(*last) < PREFERRED_TIMEOUT_MS {
             return false;
         }
         (*best, *last) = (rank, at.max(*last));
@@ -107,7 +107,7 @@ impl Family {
         self.times[0] = at;
         let oldest = self.times[SCRAPES_WAITED - 1].max(self.restarted);
         self.missing = self.last.values().filter(|(last, _)| *last >= oldest).count();
-        (self.scrapes, self.is_told) = (self.scrapes.saturating_add(1), self.missing == 0);
+        (self.scrapes, self.is_emitted) = (self.scrapes.saturating_add(1), self.missing == 0);
     }
 
     /// Counts a sample. Returns true if its series is new.
@@ -124,7 +124,7 @@ impl Family {
         let added = match last {
             Some((_, before)) if sample.value >= before => sample.value - before,
             Some(_) => {
-                (self.restarted, self.is_told) = (sample.at, true);
+                (self.restarted, self.is_emitted) = (sample.at, true);
                 sample.value
             }
             None if self.scrapes >= SCRAPES_UNTIL_KNOWN => sample.value,
@@ -135,8 +135,8 @@ impl Family {
     }
 
     /// Returns the histograms of the current scrape once, when no expected series is missing.
-    fn tell(&mut self, resource: &Resource, requests: &Requests) -> Vec<MetricPoint> {
-        if self.missing > 0 || std::mem::replace(&mut self.is_told, true) {
+    fn emit(&mut self, resource: &Resource, requests: &Requests) -> Vec<MetricPoint> {
+        if self.missing > 0 || std::mem::replace(&mut self.is_emitted, true) {
             return Vec::new();
         }
         let histograms = self.added.iter().filter_map(|(kind, added)| Some((kind, histogram(added)?)));
@@ -158,7 +158,7 @@ fn class(sample: &Sample<'_>, requests: &Requests) -> Option<char> {
 
 fn peer(sample: &Sample<'_>, requests: &Requests, namespace: &str) -> Option<String> {
     let (of, name) = requests.callee?;
-    let (of, name) = (sample.told(of).unwrap_or_default(), sample.told(name)?);
+    let (of, name) = (sample.object_label(of).unwrap_or_default(), sample.object_label(name)?);
     Some(if of.is_empty() || of == namespace { name.to_owned() } else { format!("{of}/{name}") })
 }
 

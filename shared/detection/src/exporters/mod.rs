@@ -5,13 +5,13 @@
 
 mod containers;
 mod histograms;
-mod known;
+mod expiring_map;
 mod objects;
 mod sample;
 mod table;
 #[cfg(test)]
 mod tests;
-mod twins;
+mod replicas;
 
 pub use table::{sampled_by_query, series_read};
 
@@ -21,21 +21,21 @@ use objects::Objects;
 use picket_core::signal::{MetricPoint, Signal};
 use picket_core::time::Timestamp;
 use sample::Sample;
-use table::{Becomes, rows};
-use twins::Twins;
+use table::{Conversion, rows};
+use replicas::ReplicaSelector;
 
 /// Time in ms without samples after which state is removed.
-const FORGOTTEN_MS: i64 = 600_000;
+const EXPIRY_MS: i64 = 600_000;
 
 /// Converts the Prometheus samples of one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Exporters {
-    twins: Twins,
+    replicas: ReplicaSelector,
     containers: Containers,
     histograms: Histograms,
     objects: Objects,
     newest: Timestamp,
-    tidied: Timestamp,
+    expired_at: Timestamp,
 }
 
 impl Exporters {
@@ -43,18 +43,18 @@ impl Exporters {
     pub fn read(&mut self, signal: &Signal) -> Option<Vec<MetricPoint>> {
         let Signal::Metric(point) = signal else { return None };
         let sample = Sample::of(point)?;
-        self.tidy(sample.at);
+        self.expire(sample.at);
         let mut points = Vec::new();
         let mut is_counted = None;
         for (rank, row) in rows(sample.name) {
             // Evaluated once per sample, and only for series in the table.
-            if !*is_counted.get_or_insert_with(|| self.twins.is_counted(&sample)) {
+            if !*is_counted.get_or_insert_with(|| self.replicas.is_counted(&sample)) {
                 break;
             }
             match &row.becomes {
-                Becomes::Requests(requests) => self.histograms.take(&sample, requests, rank, &mut points),
-                Becomes::OfContainer(what) => self.containers.take(&sample, *what, &mut points),
-                Becomes::OfObject(what) => self.objects.take(&sample, *what, &mut points),
+                Conversion::Requests(requests) => self.histograms.convert(&sample, requests, rank, &mut points),
+                Conversion::OfContainer(what) => self.containers.convert(&sample, *what, &mut points),
+                Conversion::OfObject(what) => self.objects.convert(&sample, *what, &mut points),
             }
         }
         Some(points)
@@ -66,14 +66,14 @@ impl Exporters {
         self.histograms.left_out
     }
 
-    fn tidy(&mut self, at: Timestamp) {
+    fn expire(&mut self, at: Timestamp) {
         self.newest = self.newest.max(at);
-        if self.newest.since_ms(self.tidied) < FORGOTTEN_MS / 2 {
+        if self.newest.since_ms(self.expired_at) < EXPIRY_MS / 2 {
             return;
         }
-        self.tidied = self.newest;
-        let oldest = self.newest.plus_ms(-FORGOTTEN_MS);
-        self.twins.forget(oldest);
+        self.expired_at = self.newest;
+        let oldest = self.newest.plus_ms(-EXPIRY_MS);
+        self.replicas.forget(oldest);
         self.containers.forget(oldest);
         self.histograms.forget(oldest);
         self.objects.forget(oldest);

@@ -1,6 +1,6 @@
 //! Converts the metrics of workloads, volumes, nodes, databases, queues and service level objectives.
 
-use super::known::Known;
+use super::expiring_map::ExpiringMap;
 use super::sample::Sample;
 use crate::directory::OTHER_OBJECT;
 use picket_core::ids::ServiceId;
@@ -37,7 +37,7 @@ pub(super) enum OfObject {
     /// Pyrra: failed requests per second.
     Failed,
     /// Pyrra: requests per second.
-    Asked,
+    Total,
 }
 
 /// Latest Pyrra values of one objective.
@@ -45,16 +45,16 @@ pub(super) enum OfObject {
 struct Objective {
     target: Option<f64>,
     failed: Option<(Timestamp, f64)>,
-    asked: Option<(Timestamp, f64)>,
+    total: Option<(Timestamp, f64)>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Objects {
     /// Keys are namespace, claim and pod.
-    volume_users: Known<(String, String, String), ()>,
+    volume_users: ExpiringMap<(String, String, String), ()>,
     /// Node names by the address of the node's exporter.
-    nodes: Known<String, String>,
-    objectives: Known<u64, Objective>,
+    nodes: ExpiringMap<String, String>,
+    objectives: ExpiringMap<u64, Objective>,
 }
 
 impl Objects {
@@ -64,24 +64,24 @@ impl Objects {
         self.objectives.forget(oldest);
     }
 
-    pub fn take(&mut self, sample: &Sample<'_>, what: OfObject, points: &mut Vec<MetricPoint>) {
+    pub fn convert(&mut self, sample: &Sample<'_>, what: OfObject, points: &mut Vec<MetricPoint>) {
         match what {
             OfObject::Pods(label, attribute, name) => {
                 let Some(workload) = sample.label(label) else { return };
-                let mut resource = sample.resource(sample.told("namespace").unwrap_or_default(), None);
+                let mut resource = sample.resource(sample.object_label("namespace").unwrap_or_default(), None);
                 resource.attributes.insert(attribute.to_owned(), workload.to_owned());
                 points.push(sample.gauge(resource, name, "{pod}", sample.value));
             }
             OfObject::VolumeUser => {
-                if let (Some(claim), Some(pod)) = (sample.label("persistentvolumeclaim"), sample.told("pod")) {
-                    let key = (sample.told("namespace").unwrap_or_default().to_owned(), claim.to_owned(), pod.to_owned());
-                    self.volume_users.tell(key, sample.at);
+                if let (Some(claim), Some(pod)) = (sample.label("persistentvolumeclaim"), sample.object_label("pod")) {
+                    let key = (sample.object_label("namespace").unwrap_or_default().to_owned(), claim.to_owned(), pod.to_owned());
+                    self.volume_users.touch(key, sample.at);
                 }
             }
             OfObject::Volume(name) => self.volume(sample, name, points),
             OfObject::NodeName => {
                 if let (Some(instance), Some(node)) = (sample.label("instance"), sample.label("nodename"))
-                    && let Some(known) = self.nodes.tell(instance.to_owned(), sample.at)
+                    && let Some(known) = self.nodes.touch(instance.to_owned(), sample.at)
                 {
                     node.clone_into(known);
                 }
@@ -94,7 +94,7 @@ impl Objects {
             }
             OfObject::ConsumerGroup => {
                 if let Some(group) = sample.label("consumergroup") {
-                    let resource = called(sample, sample.label("namespace").unwrap_or_default(), group);
+                    let resource = named_resource(sample, sample.label("namespace").unwrap_or_default(), group);
                     let mut point = sample.gauge(resource, sample.name, "", sample.value);
                     let labels = ["consumergroup", "topic"];
                     point.attributes.extend(labels.iter().filter_map(|name| Some(((*name).to_owned(), sample.label(name)?.to_owned()))));
@@ -106,14 +106,14 @@ impl Objects {
                     points.push(burn_rate(sample, service, sample.label("sloth_slo"), sample.value));
                 }
             }
-            OfObject::Objective | OfObject::Failed | OfObject::Asked => points.extend(self.objective(sample, what)),
+            OfObject::Objective | OfObject::Failed | OfObject::Total => points.extend(self.objective(sample, what)),
         }
     }
 
     /// Emits a point for each pod that uses the volume. The kubelet's series contain only the claim.
     fn volume(&self, sample: &Sample<'_>, name: &str, points: &mut Vec<MetricPoint>) {
         let Some(claim) = sample.label("persistentvolumeclaim") else { return };
-        let namespace = sample.told("namespace").unwrap_or_default();
+        let namespace = sample.object_label("namespace").unwrap_or_default();
         let users = self.volume_users.from((namespace.to_owned(), claim.to_owned(), String::new()));
         let users = users.map(|(key, ())| key).take_while(|(of, used, _)| of == namespace && used == claim);
         for (_, _, pod) in users.take(USERS_MAX) {
@@ -141,22 +141,22 @@ impl Objects {
 
     fn objective(&mut self, sample: &Sample<'_>, what: OfObject) -> Option<MetricPoint> {
         let slo = sample.label("slo")?;
-        let known = self.objectives.tell(sample.series("__name__"), sample.at)?;
+        let known = self.objectives.touch(sample.series("__name__"), sample.at)?;
         match what {
             OfObject::Objective => known.target = Some(sample.value),
             OfObject::Failed => known.failed = Some((sample.at, sample.value)),
-            _ => known.asked = Some((sample.at, sample.value)),
+            _ => known.total = Some((sample.at, sample.value)),
         }
-        let (target, (failed_at, failed), (asked_at, asked)) = (known.target?, known.failed?, known.asked?);
+        let (target, (failed_at, failed), (total_at, total)) = (known.target?, known.failed?, known.total?);
         // The rates can be divided only if they come from the same evaluation of the recording rules.
-        let is_whole = failed_at == asked_at && asked_at == sample.at && asked > 0.0 && target < 1.0;
+        let is_whole = failed_at == total_at && total_at == sample.at && total > 0.0 && target < 1.0;
         let service = sample.label("service").or_else(|| sample.label("job")).unwrap_or(slo);
-        is_whole.then(|| burn_rate(sample, service, Some(slo), failed / asked / (1.0 - target)))
+        is_whole.then(|| burn_rate(sample, service, Some(slo), failed / total / (1.0 - target)))
     }
 }
 
 /// Returns a resource that is used only if a workload or a Service with this name is known.
-fn called(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource {
+fn named_resource(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource {
     let mut resource = sample.resource(namespace, None);
     name.clone_into(&mut resource.service.name);
     resource.attributes.insert(OTHER_OBJECT.to_owned(), sample.name.to_owned());
@@ -164,7 +164,7 @@ fn called(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource {
 }
 
 fn burn_rate(sample: &Sample<'_>, service: &str, slo: Option<&str>, value: f64) -> MetricPoint {
-    let resource = called(sample, sample.label("namespace").unwrap_or_default(), service);
+    let resource = named_resource(sample, sample.label("namespace").unwrap_or_default(), service);
     let mut point = sample.gauge(resource, "slo.burn_rate", "", value);
     point.attributes.extend(slo.map(|slo| ("slo".to_owned(), slo.to_owned())));
     point
@@ -180,7 +180,7 @@ fn of_store(sample: &Sample<'_>) -> Resource {
         Some(host) => {
             let mut labels = host.split('.');
             let name = labels.next().unwrap_or(host);
-            called(sample, labels.next().unwrap_or(namespace), name)
+            named_resource(sample, labels.next().unwrap_or(namespace), name)
         }
     }
 }

@@ -34,7 +34,7 @@ impl<'a> Sample<'a> {
 
     /// Returns a label that describes the observed object, not the exporter. If Prometheus sets a label of the same name for the exporter,
     /// it adds the prefix `exported_` to that of the object.
-    pub fn told(&self, name: &str) -> Option<&'a str> {
+    pub fn object_label(&self, name: &str) -> Option<&'a str> {
         self.label(&format!("exported_{name}")).or_else(|| self.label(name))
     }
 

@@ -6,12 +6,12 @@ use super::objects::OfObject as O;
 /// A series and the conversion of its samples.
 pub(super) struct Row {
     pub series: &'static str,
-    pub becomes: Becomes,
+    pub becomes: Conversion,
     /// True if the query API is asked for the raw series, and not for a result that the server computes from it.
     is_queried: bool,
 }
 
-pub(super) enum Becomes {
+pub(super) enum Conversion {
     Requests(Requests),
     OfContainer(C),
     OfObject(O),
@@ -46,19 +46,19 @@ const fn served(
     statuses: &'static [&'static str],
 ) -> Row {
     let requests = Requests { family, becomes: SERVED, unit, only, statuses, sender: POD, callee: None };
-    Row { series, becomes: Becomes::Requests(requests), is_queried: false }
+    Row { series, becomes: Conversion::Requests(requests), is_queried: false }
 }
 
 const fn container(series: &'static str, what: C) -> Row {
-    Row { series, becomes: Becomes::OfContainer(what), is_queried: false }
+    Row { series, becomes: Conversion::OfContainer(what), is_queried: false }
 }
 
 const fn object(series: &'static str, what: O) -> Row {
-    Row { series, becomes: Becomes::OfObject(what), is_queried: false }
+    Row { series, becomes: Conversion::OfObject(what), is_queried: false }
 }
 
 const fn queried(series: &'static str, what: O) -> Row {
-    Row { series, becomes: Becomes::OfObject(what), is_queried: true }
+    Row { series, becomes: Conversion::OfObject(what), is_queried: true }
 }
 
 /// If several series count the same requests of a pod, the first one is used. The series of applications therefore precede those of
@@ -79,7 +79,7 @@ static TABLE: &[Row] = &[
     served("response_latency_ms_bucket", "response_latency_ms", "ms", &[("direction", "inbound")], &["status_code"]),
     Row {
         series: "istio_request_duration_milliseconds_bucket",
-        becomes: Becomes::Requests(Requests {
+        becomes: Conversion::Requests(Requests {
             family: "istio_request_duration_milliseconds",
             becomes: SENT,
             unit: "ms",
@@ -92,7 +92,7 @@ static TABLE: &[Row] = &[
     },
     Row {
         series: "response_latency_ms_bucket",
-        becomes: Becomes::Requests(Requests {
+        becomes: Conversion::Requests(Requests {
             family: "response_latency_ms",
             becomes: SENT,
             unit: "ms",
@@ -105,7 +105,7 @@ static TABLE: &[Row] = &[
     },
     Row {
         series: "nginx_ingress_controller_request_duration_seconds_bucket",
-        becomes: Becomes::Requests(Requests {
+        becomes: Conversion::Requests(Requests {
             family: "nginx_ingress_controller_request_duration_seconds",
             becomes: SENT,
             unit: "s",
@@ -151,7 +151,7 @@ static TABLE: &[Row] = &[
     queried("slo:current_burn_rate:ratio", O::BurnRate),
     queried("pyrra_objective", O::Objective),
     queried("pyrra_errors:rate5m", O::Failed),
-    queried("pyrra_requests:rate5m", O::Asked),
+    queried("pyrra_requests:rate5m", O::Total),
 ];
 
 /// Returns the rows of a series, each with its index in the table.
@@ -162,7 +162,7 @@ pub(super) fn rows(series: &str) -> impl Iterator<Item = (usize, &'static Row)> 
 /// Returns the names of all series that are read, without duplicates. A histogram of requests has two: native histograms have no suffix.
 #[must_use]
 pub fn series_read() -> Vec<&'static str> {
-    let native = |row: &Row| if let Becomes::Requests(requests) = &row.becomes { Some(requests.family) } else { None };
+    let native = |row: &Row| if let Conversion::Requests(requests) = &row.becomes { Some(requests.family) } else { None };
     let mut series: Vec<_> = TABLE.iter().flat_map(|row| [Some(row.series), native(row)]).flatten().collect();
     series.sort_unstable();
     series.dedup();

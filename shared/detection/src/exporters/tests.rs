@@ -20,7 +20,7 @@ fn sample(series: &str, at_s: i64, value: f64) -> Signal {
 }
 
 /// Returns the points that result from all samples, one line per point.
-fn said(samples: &[(&str, i64, f64)]) -> Vec<String> {
+fn converted(samples: &[(&str, i64, f64)]) -> Vec<String> {
     let mut exporters = Exporters::default();
     let points = samples.iter().flat_map(|(series, at_s, value)| exporters.read(&sample(series, *at_s, *value)).unwrap());
     points.map(|point| line(&point)).collect()
@@ -30,12 +30,12 @@ fn line(point: &MetricPoint) -> String {
     let resource = &point.resource;
     let who = format!("{}/{}", resource.service.namespace, resource.pod.as_deref().unwrap_or(&resource.service.name));
     let attributes = point.attributes.iter().chain(&resource.attributes).filter(|(name, _)| *name != "prometheus.metric");
-    let told: String = attributes.map(|(_, value)| format!(" {value}")).collect();
+    let reported: String = attributes.map(|(_, value)| format!(" {value}")).collect();
     let value = match &point.value {
         MetricValue::Histogram { counts, .. } => format!("{counts:?}"),
         MetricValue::Gauge { value } | MetricValue::Sum { value, .. } => format!("{value}"),
     };
-    format!("{} {} {who}{told} {value}", point.at.0 / 1_000, point.name)
+    format!("{} {} {who}{reported} {value}", point.at.0 / 1_000, point.name)
 }
 
 const FAST: &str = "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/a le=0.1";
@@ -45,16 +45,16 @@ const ALL_B: &str = "http_request_duration_seconds_bucket namespace=shop pod=car
 const ALL_FAILED: &str = "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=500 path=/b le=+Inf";
 
 #[test]
-fn a_signal_of_another_sender_speaks_for_itself() {
+fn passes_through_other_signals() {
     let Signal::Metric(mut point) = sample("kube_deployment_spec_replicas", 1, 1.0) else { unreachable!() };
     point.attributes.clear();
     assert_eq!(Exporters::default().read(&Signal::Metric(point)), None);
-    assert!(said(&[("go_goroutines pod=cart-1", 1, 5.0)]).is_empty(), "what has no meaning is left out");
+    assert!(converted(&[("go_goroutines pod=cart-1", 1, 5.0)]).is_empty(), "unknown series are dropped");
 }
 
 #[test]
 fn buckets_come_in_any_order_and_paths_are_added_up() {
-    let got = said(&[
+    let got = converted(&[
         (FAST, 30, 100.0),
         (ALL, 30, 120.0),
         (ALL_B, 30, 10.0),
@@ -70,7 +70,7 @@ fn buckets_come_in_any_order_and_paths_are_added_up() {
 
 #[test]
 fn a_bucket_that_comes_late_is_counted_late_and_never_twice() {
-    let got = said(&[
+    let got = converted(&[
         (FAST, 30, 10.0),
         (ALL, 30, 10.0),
         (FAST, 60, 12.0),
@@ -90,12 +90,12 @@ fn a_bucket_that_comes_late_is_counted_late_and_never_twice() {
 }
 
 #[test]
-fn the_first_failures_of_a_known_pod_count_and_a_restarted_program_begins_anew() {
+fn counts_new_series_and_handles_restart() {
     let mut samples: Vec<_> = [30, 60, 90].into_iter().flat_map(|at| [(FAST, at, 10.0), (ALL, at, 10.0)]).collect();
     samples.extend([(ALL_FAILED, 120, 7.0), (FAST, 120, 10.0), (ALL, 120, 10.0)]);
     // The program has restarted and has not served a failure yet.
     samples.extend([(FAST, 150, 3.0), (ALL, 150, 4.0), (FAST, 180, 3.0), (ALL, 180, 5.0)]);
-    let got = said(&samples);
+    let got = converted(&samples);
     let line = |at: i64, class, counts| format!("{at} http.server.request.duration shop/cart-1 {class} {counts}");
     let expected = [
         line(60, "200", "[0, 0]"),
@@ -109,10 +109,10 @@ fn the_first_failures_of_a_known_pod_count_and_a_restarted_program_begins_anew()
 }
 
 #[test]
-fn of_a_pair_of_servers_one_counts_until_it_falls_silent() {
+fn uses_one_replica_until_it_is_silent() {
     let a = "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=a";
     let b = "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=b";
-    let times = |samples: &[(&str, i64, f64)]| said(samples).iter().map(|l| l.split(' ').next().unwrap().to_owned()).collect::<Vec<_>>();
+    let times = |samples: &[(&str, i64, f64)]| converted(samples).iter().map(|l| l.split(' ').next().unwrap().to_owned()).collect::<Vec<_>>();
     assert_eq!(times(&[(a, 30, 2.0), (b, 40, 2.0), (a, 60, 2.0), (b, 70, 2.0), (b, 100, 2.0), (b, 160, 2.0)]), ["30", "60", "160"]);
     // These servers share the targets among them.
     let other = "kube_deployment_spec_replicas namespace=shop deployment=web job=other prometheus_replica=b";
@@ -120,14 +120,14 @@ fn of_a_pair_of_servers_one_counts_until_it_falls_silent() {
 }
 
 #[test]
-fn a_proxy_tells_only_of_pods_that_do_not_tell_themselves() {
+fn prefers_application_metrics_to_proxy() {
     let proxy = "istio_request_duration_milliseconds_bucket namespace=shop reporter=destination response_code=200 le=+Inf";
     let (cart, web) = (format!("{proxy} pod=cart-1"), format!("{proxy} pod=web-1"));
     let mut samples = Vec::new();
     for at in [30, 60, 90, 120] {
         samples.extend([(ALL, at, 10.0), (cart.as_str(), at, 10.0), (web.as_str(), at, 10.0)]);
     }
-    let got = said(&samples);
+    let got = converted(&samples);
     assert_eq!(got.iter().filter(|line| line.contains("cart-1")).count(), 3, "{got:?}");
     assert_eq!(got.iter().filter(|line| line.contains("web-1")).count(), 3, "{got:?}");
 }
@@ -136,23 +136,23 @@ fn a_proxy_tells_only_of_pods_that_do_not_tell_themselves() {
 fn a_call_names_its_callee() {
     let call = "istio_request_duration_milliseconds_bucket namespace=shop pod=web-1 reporter=source response_code=503 \
                 destination_service_name=pay destination_service_namespace=money le=+Inf";
-    assert_eq!(said(&[(call, 30, 9.0), (call, 60, 9.0)])[0], "60 http.client.request.duration shop/web-1 500 money/pay [0]");
+    assert_eq!(converted(&[(call, 30, 9.0), (call, 60, 9.0)])[0], "60 http.client.request.duration shop/web-1 500 money/pay [0]");
 }
 
 #[test]
-fn a_restart_is_told_with_its_reason_in_either_order() {
+fn restart_includes_reason_in_either_order() {
     let restarts = "kube_pod_container_status_restarts_total namespace=shop pod=cart-1 container=cart";
     let ended = "kube_pod_container_status_last_terminated_reason namespace=shop pod=cart-1 container=cart reason=OOMKilled";
     let expected = ["30 k8s.container.restarts shop/cart-1 cart 4", "60 k8s.container.restarts shop/cart-1 cart OOMKilled 5"];
-    assert_eq!(said(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (ended, 60, 1.0)]), expected);
-    assert_eq!(said(&[(restarts, 30, 4.0), (ended, 60, 1.0), (restarts, 60, 5.0)]), expected);
-    let without = said(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (restarts, 90, 5.0)]);
+    assert_eq!(converted(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (ended, 60, 1.0)]), expected);
+    assert_eq!(converted(&[(restarts, 30, 4.0), (ended, 60, 1.0), (restarts, 60, 5.0)]), expected);
+    let without = converted(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (restarts, 90, 5.0)]);
     assert_eq!(without[1], "60 k8s.container.restarts shop/cart-1 cart 5", "no reason came with it");
 }
 
 #[test]
-fn containers_are_told_by_their_own_series() {
-    let got = said(&[
+fn converts_container_series() {
+    let got = converted(&[
         ("container_memory_working_set_bytes namespace=shop pod=cart-1 container=cart", 30, 300.0),
         ("container_memory_working_set_bytes namespace=shop pod=cart-1", 30, 999.0),
         ("container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total", 30, 100.0),
@@ -177,7 +177,7 @@ fn containers_are_told_by_their_own_series() {
 
 #[test]
 fn volumes_belong_to_the_pods_that_use_them_and_disks_to_their_node() {
-    let got = said(&[
+    let got = converted(&[
         ("kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data", 30, 60.0),
         ("kube_pod_spec_volumes_persistentvolumeclaims_info namespace=shop persistentvolumeclaim=data pod=db-0", 30, 1.0),
         ("kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data", 60, 50.0),
@@ -191,7 +191,7 @@ fn volumes_belong_to_the_pods_that_use_them_and_disks_to_their_node() {
 
 #[test]
 fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
-    let got = said(&[
+    let got = converted(&[
         ("pg_stat_database_numbackends namespace=shop pod=db-0 datname=orders", 30, 5.0),
         ("pg_stat_database_numbackends namespace=monitoring pod=exporter-1 server=db.shop:5432 datname=orders", 30, 6.0),
         ("kafka_consumergroup_lag_sum namespace=shop pod=exporter-1 consumergroup=invoice topic=orders", 30, 7.0),
@@ -206,7 +206,7 @@ fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
 
 #[test]
 fn burn_rates_of_both_generators_are_read() {
-    let got = said(&[
+    let got = converted(&[
         ("slo:current_burn_rate:ratio sloth_service=cart sloth_slo=availability", 30, 3.0),
         ("pyrra_objective slo=cart-errors namespace=shop service=cart", 30, 0.99),
         ("pyrra_requests:rate5m slo=cart-errors namespace=shop service=cart", 30, 50.0),
@@ -227,19 +227,19 @@ fn every_series_that_is_queried_is_read() {
 /// Passes the same exposed values to a detector ten times, every 30 s, and returns the services and symptoms that it reports.
 fn watched(detector: &mut Detector, exposed: &[(&str, f64)]) -> BTreeSet<(String, Symptom)> {
     let mut exporters = Exporters::default();
-    let mut told = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     for at_s in (0..10).map(|scrape| 1_000 + 30 * scrape) {
         let points = exposed.iter().flat_map(|(series, value)| exporters.read(&sample(series, at_s, *value)).unwrap());
         points.for_each(|point| detector.observe(&Signal::Metric(point)));
-        told.extend(detector.tick(Timestamp(at_s * 1_000)).into_iter().map(|one| (one.service.to_string(), one.symptom)));
+        reported.extend(detector.tick(Timestamp(at_s * 1_000)).into_iter().map(|one| (one.service.to_string(), one.symptom)));
     }
-    told
+    reported
 }
 
 #[test]
-fn a_full_disk_of_a_node_and_missing_pods_of_any_workload_are_told() {
+fn detects_full_node_disk_and_missing_pods() {
     let mut detector = Detector::new(DetectionSettings::default());
-    let told = watched(
+    let reported = watched(
         &mut detector,
         &[
             ("node_uname_info instance=10.0.0.5:9100 nodename=worker-1", 1.0),
@@ -252,15 +252,15 @@ fn a_full_disk_of_a_node_and_missing_pods_of_any_workload_are_told() {
         ],
     );
     let expected = [("east//Node/worker-1", Symptom::DiskFilling), ("east/shop/StatefulSet/db", Symptom::ReplicasUnavailable)];
-    assert_eq!(told, expected.map(|(service, symptom)| (service.to_owned(), symptom)).into());
+    assert_eq!(reported, expected.map(|(service, symptom)| (service.to_owned(), symptom)).into());
 }
 
 #[test]
 fn an_objective_counts_for_the_workload_that_it_names() {
     let mut detector = Detector::new(DetectionSettings::default());
     let cart = ServiceId::new("east", "shop", "cart");
-    detector.know(WorkloadNames { workload: cart.clone(), aliases: ["cart".to_owned()].into(), ..WorkloadNames::default() });
-    let told = watched(
+    detector.register_workload(WorkloadNames { workload: cart.clone(), aliases: ["cart".to_owned()].into(), ..WorkloadNames::default() });
+    let reported = watched(
         &mut detector,
         &[
             ("slo:current_burn_rate:ratio sloth_service=cart sloth_slo=latency", 3.0),
@@ -268,7 +268,7 @@ fn an_objective_counts_for_the_workload_that_it_names() {
             ("slo:current_burn_rate:ratio sloth_service=a-team sloth_slo=errors", 50.0),
         ],
     );
-    assert_eq!(told, BTreeSet::new(), "it makes an incident graver and opens none");
+    assert_eq!(reported, BTreeSet::new(), "a burn rate only raises the severity");
     assert_eq!(detector.burn_rate(&cart, Timestamp(1_270_000)), Some(14.0));
     assert_eq!(detector.services().collect::<Vec<_>>(), [&cart]);
     assert_eq!(detector.unattributed().count(), 0);

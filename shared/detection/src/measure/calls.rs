@@ -1,4 +1,4 @@
-//! Requests and messages, served and sent: durations with a status, in every convention.
+//! Recognises duration metrics of requests and messages in all supported conventions.
 
 use super::{Peer, attribute};
 use picket_core::signal::{MetricPoint, MetricValue};
@@ -7,26 +7,26 @@ use std::collections::BTreeMap;
 /// Which side of a call is measured.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Side {
-    /// The callee's.
+    /// Measured by the callee.
     Served,
-    /// The caller's.
+    /// Measured by the caller.
     Sent,
 }
 
-/// By what the same calls may be counted several times, the most exact first.
+/// The sources that may count the same calls, the most accurate first.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Source {
-    /// The program, its HTTP.
+    /// The program's HTTP metrics.
     Http,
-    /// The program, its HTTP by the conventions before 2023; `http/dup` sends both.
+    /// The program's HTTP metrics in the conventions before 2023. `http/dup` sends both.
     HttpOld,
-    /// The program, its RPC.
+    /// The program's RPC metrics.
     Rpc,
-    /// The program, its messages.
+    /// The program's messaging metrics.
     Messages,
-    /// The program, its databases.
+    /// The program's database client metrics.
     Database,
-    /// A proxy beside it.
+    /// A sidecar proxy.
     Proxy,
     /// The Collector, from spans.
     SpanMetrics,
@@ -35,7 +35,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// True when `other` counts the same calls, and better.
+    /// Returns true if `other` counts the same calls more accurately.
     #[must_use]
     pub fn yields_to(self, other: Self) -> bool {
         match self {
@@ -49,19 +49,17 @@ impl Source {
 /// Calls that a point counts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Calls<'a> {
-    /// Served or sent.
     pub side: Side,
-    /// By what.
     pub source: Source,
-    /// The callee, of calls that were sent.
+    /// The callee, for outgoing calls.
     pub peer: Option<Peer<'a>>,
     /// True when all of them failed.
     pub failed: bool,
-    /// Milliseconds in the unit of their durations.
+    /// Factor that converts the durations to milliseconds.
     pub to_ms: f64,
 }
 
-/// A row: name, side, source, milliseconds in its unit where the sender names none.
+/// Metric name, side, source, and the factor to milliseconds if the sender gives no unit.
 type Row = (&'static str, Side, Source, f64);
 
 const S: f64 = 1_000.0;
@@ -105,7 +103,7 @@ const GRPC_FAILURES: [(&str, &str); 6] =
 
 pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
     let (_, side, source, ms) = TABLE.iter().copied().find(|(name, ..)| *name == point.name)?;
-    // To wait for messages is no call.
+    // Waiting for messages is not a call.
     let waits = point.attributes.get("messaging.operation.type").is_some_and(|operation| operation == "receive");
     if waits || matches!(point.value, MetricValue::Gauge { .. }) {
         return None;
@@ -120,7 +118,7 @@ pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
         (_, Source::Proxy) => Some(Peer::Service(point.attributes.get("envoy_cluster_name")?)),
         _ => Peer::of(&point.attributes),
     };
-    // A call by the old conventions that got no answer has no status.
+    // In the old conventions, a call without a response has no status.
     let unanswered = side == Side::Sent && source == Source::HttpOld;
     let failed = failed(&point.attributes).unwrap_or(unanswered);
     let to_ms = match point.unit.as_str() {
@@ -141,7 +139,7 @@ fn side_of_spans(kind: &str) -> Option<Side> {
     }
 }
 
-/// Whether a status tells of a failure that is the callee's; `None` when there is no status.
+/// Returns whether the status indicates a failure of the callee, or `None` if there is no status.
 pub(super) fn failed(attributes: &BTreeMap<String, String>) -> Option<bool> {
     let get = |key: &str| attributes.get(key).map(String::as_str).filter(|text| !text.is_empty());
     if let Some(code) = HTTP_STATUS.iter().find_map(|key| get(key)?.parse::<u16>().ok()) {
@@ -156,7 +154,7 @@ pub(super) fn failed(attributes: &BTreeMap<String, String>) -> Option<bool> {
     get("error.type").map(|_| true)
 }
 
-/// Both programs that a point of the Collector's servicegraph connector tells of.
+/// Client and server of a point from the Collector's servicegraph connector.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GraphSides<'a> {
     pub client: &'a str,
@@ -165,7 +163,7 @@ pub(crate) struct GraphSides<'a> {
 }
 
 impl<'a> GraphSides<'a> {
-    /// The one whose view it is.
+    /// Returns the side that took the measurement.
     pub(crate) const fn measured(self) -> &'a str {
         if self.by_client { self.client } else { self.server }
     }

@@ -1,10 +1,10 @@
 //! Containers, as the Collector's receivers kubeletstats and k8s_cluster report them, in their own spelling and in that of the semantic
 //! conventions.
 
-use super::{Found, Measure as M};
+use super::{Mapping, Measure as M};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
+pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let measure = match point.name.as_str() {
         "container.cpu.usage" | "k8s.pod.cpu.usage" | "container.cpu.utilization" | "k8s.pod.cpu.utilization" => M::CpuUse,
         "container.cpu.time" | "k8s.pod.cpu.time" => M::CpuTime,
@@ -19,13 +19,13 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
         "container.filesystem.available" | "k8s.pod.filesystem.available" => M::DiskFree,
         "container.filesystem.capacity" | "k8s.pod.filesystem.capacity" => M::DiskSize,
         "container.filesystem.usage" | "k8s.pod.filesystem.usage" => M::DiskUse,
-        name if is_redundant(name) => return Some(Found::Redundant),
+        name if is_redundant(name) => return Some(Mapping::Redundant),
         _ => return None,
     };
-    Found::plain(measure)
+    Mapping::plain(measure)
 }
 
-/// The working set says what the kernel judges by; the rest of the same emitters moves without a meaning for users.
+/// The kernel acts on the working set. The other metrics of these emitters vary without affecting users.
 fn is_redundant(name: &str) -> bool {
     let rest = name.strip_prefix("container.").or_else(|| name.strip_prefix("k8s.pod."));
     rest.is_some_and(|rest| {

@@ -1,10 +1,10 @@
-//! Which log records are errors. Collectors that read files of logs send no severity: the line says it, in one of the common formats.
+//! Recognises error logs. Collectors that read log files send no severity, so the level is parsed from the line.
 
 use picket_core::signal::LogRecord;
 
 /// OpenTelemetry severity number from which a record is an error.
 const SEVERITY_ERROR: u8 = 17;
-/// Words looked at for a level: time, process and thread may stand before it.
+/// Number of leading words searched for a level, which may follow the time, process and thread.
 const WORDS: usize = 7;
 
 const ERRORS: [&str; 13] =
@@ -32,7 +32,6 @@ const FIELDS: [&str; 5] = ["level", "severity", "lvl", "levelname", "loglevel"];
 /// How uncaught exceptions begin. The lines after them have no level, and so a stack trace counts once.
 const UNCAUGHT: [&str; 5] = ["Traceback (most recent call last)", "panic:", "Exception in thread", "Unhandled exception", "Uncaught "];
 
-/// True for a record that tells of an error.
 #[must_use]
 pub fn is_error(log: &LogRecord) -> bool {
     if log.severity > 0 {
@@ -67,7 +66,7 @@ fn value_of<'a>(line: &'a str, field: &str) -> Option<&'a str> {
     Some(value.split(['"', ' ', ',', '}']).next().unwrap_or(value))
 }
 
-/// Whether a level is that of an error; `None` for what is no level. Bunyan and Pino count: 50 is an error.
+/// Returns whether a level is an error, or `None` if it is not a level. Bunyan and Pino use numbers, where 50 is an error.
 fn is_level_of_error(level: &str) -> Option<bool> {
     if let Ok(number) = level.parse::<u32>() {
         return Some((50..=60).contains(&number));
@@ -77,14 +76,14 @@ fn is_level_of_error(level: &str) -> Option<bool> {
 }
 
 fn level_of_word(word: &str) -> Option<bool> {
-    // The gateway has taken the control character out of colours: `[31mERROR`.
+    // The gateway removes the escape character from colour codes, leaving `[31mERROR`.
     let word = word.strip_prefix('[').and_then(|rest| rest.split_once('m')).filter(|(n, _)| is_colour(n)).map_or(word, |(_, rest)| rest);
     let is_klog = word.len() == 5 && word.as_bytes()[1..].iter().all(u8::is_ascii_digit);
     if is_klog && matches!(word.as_bytes()[0], b'I' | b'W' | b'E' | b'F') {
         return Some(matches!(word.as_bytes()[0], b'E' | b'F'));
     }
     let level = word.trim_matches(|c: char| !c.is_ascii_alphabetic());
-    // In a sentence, "error" is a word as any other.
+    // The word "error" within a sentence is not a level.
     let stands_out =
         level.len() > 2 && (level.bytes().all(|b| b.is_ascii_uppercase()) || (level.len() < word.len() && !word.ends_with(['.', ','])));
     if stands_out { is_level_of_error(level) } else { None }
@@ -106,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_says_its_level() {
+    fn parses_level_from_line() {
         for (body, expected) in [
             (r#"{"level":"error","msg":"payment failed"}"#, true),
             (r#"{"msg":"no error","level": "info"}"#, false),

@@ -1,6 +1,6 @@
-//! What does it measure? From the names, units and attributes of every emitter to a short list of measures: the first step of detection.
+//! Maps the names, units and attributes of all emitters to a short list of measures.
 //!
-//! Everything after it knows measures and no emitter's names. Names are those that the emitters' documentation and recordings show.
+//! Later steps of detection use only these measures. The names come from the emitters' documentation and from recordings.
 
 mod calls;
 mod containers;
@@ -27,31 +27,31 @@ use picket_core::signal::{MetricPoint, MetricValue};
 pub enum Measure {
     /// CPU that a container uses, in cores.
     CpuUse,
-    /// CPU time that a container has used, in seconds. It starts anew with the container.
+    /// CPU time that a container has used since it started, in seconds.
     CpuTime,
     /// CPU that a container may use, in cores.
     CpuLimit,
     /// CPU that is reserved for a container, in cores.
     CpuRequest,
-    /// Memory of a container that cannot be taken away, in bytes.
+    /// Working set of a container, in bytes.
     MemoryUse,
-    /// What is left of a container's limit, in bytes.
+    /// Memory remaining below a container's limit, in bytes.
     MemoryFree,
     /// Memory that a container may use, in bytes.
     MemoryLimit,
     /// Memory that is reserved for a container, in bytes.
     MemoryRequest,
-    /// How often a container was started again.
+    /// Number of restarts of a container.
     Restarts,
     /// Whether a container takes requests.
     Ready,
-    /// What is left of the disk that a container writes to, in bytes.
+    /// Free space on the disk that a container writes to, in bytes.
     DiskFree,
     /// Size of the disk that a container writes to, in bytes.
     DiskSize,
-    /// What a container has written, in bytes.
+    /// Disk space that a container uses, in bytes.
     DiskUse,
-    /// What is left of a volume, in bytes.
+    /// Free space on a volume, in bytes.
     VolumeFree,
     /// Size of a volume, in bytes.
     VolumeSize,
@@ -86,7 +86,7 @@ pub enum Measure {
 }
 
 impl Measure {
-    /// True when it tells more of a trouble, and is none by itself.
+    /// Returns true if the measure adds detail to an incident but does not indicate a fault by itself.
     #[must_use]
     pub const fn supports(self) -> bool {
         matches!(
@@ -106,30 +106,29 @@ impl Measure {
 /// A value of a measure, in its unit.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct Reading<'a> {
-    /// Of what.
     pub measure: Measure,
-    /// How much. Of something that is counted, the total since its start.
+    /// For a counter, the total since its start.
     pub value: f64,
     /// The volume, certificate, pool or queue.
     pub object: Option<&'a str>,
-    /// True when it speaks of a pod as a whole and not of one container.
+    /// True if the value describes the whole pod instead of one container.
     pub whole_pod: bool,
 }
 
-/// What a point says.
+/// The interpretation of a metric point.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Meaning<'a> {
     /// Calls that were served or sent.
     Calls(Calls<'a>),
     /// A value of a measure.
     Reading(Reading<'a>),
-    /// Nothing that another metric of the same emitter does not say better.
+    /// Another metric of the same emitter provides better information.
     Redundant,
     /// The emitter is not known.
     Unknown,
 }
 
-/// Looks a point up.
+/// Interprets a metric point.
 #[must_use]
 pub fn meaning(point: &MetricPoint) -> Meaning<'_> {
     if let Some(calls) = calls::calls(point) {
@@ -143,8 +142,8 @@ pub fn meaning(point: &MetricPoint) -> Meaning<'_> {
         .or_else(|| runtimes::measure(point));
     match found {
         None => Meaning::Unknown,
-        Some(Found::Redundant) => Meaning::Redundant,
-        Some(Found::Measure(measure, object)) => {
+        Some(Mapping::Redundant) => Meaning::Redundant,
+        Some(Mapping::Measure(measure, object)) => {
             let value = match point.value {
                 MetricValue::Gauge { value } | MetricValue::Sum { value, .. } => value,
                 MetricValue::Histogram { sum, .. } => sum,
@@ -155,13 +154,12 @@ pub fn meaning(point: &MetricPoint) -> Meaning<'_> {
     }
 }
 
-/// A row of the table, found.
-enum Found<'a> {
+enum Mapping<'a> {
     Measure(Measure, Option<&'a str>),
     Redundant,
 }
 
-impl Found<'_> {
+impl Mapping<'_> {
     const fn plain(measure: Measure) -> Option<Self> {
         Some(Self::Measure(measure, None))
     }
@@ -173,7 +171,7 @@ fn attribute<'a>(point: &'a MetricPoint, keys: &[&str]) -> Option<&'a str> {
     keys.iter().find_map(of).filter(|text| !text.is_empty())
 }
 
-/// From the unit that was sent to the measure's.
+/// Returns the factor that converts `unit` to the unit of the measure.
 fn factor(unit: &str, measure: Measure) -> f64 {
     let is_time = matches!(measure, Measure::CpuTime | Measure::CertificateLeft | Measure::RuntimePause);
     match unit {

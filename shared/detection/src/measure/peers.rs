@@ -1,11 +1,11 @@
-//! Who is called: a service by its name, or a host.
+//! Identifies the callee of a call by service name or host.
 
 use picket_core::signal::MetricPoint;
 use std::collections::BTreeMap;
 
 /// Ports on which telemetry is received: SDKs measure their own exports as calls.
 const EXPORTS: [&str; 2] = ["4317", "4318"];
-/// Attributes that hold a host, the most telling first, with those of their ports.
+/// Pairs of host and port attributes, in order of preference.
 const HOSTS: [(&str, &str); 4] = [
     ("server.address", "server.port"),
     ("net.peer.name", "net.peer.port"),
@@ -16,7 +16,7 @@ const HOSTS: [(&str, &str); 4] = [
 /// The other side of a call.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Peer<'a> {
-    /// A service, by a name that the sender was told.
+    /// A service name that is configured in the sender.
     Service(&'a str),
     /// A host and its port, which may be empty.
     Host(&'a str, &'a str),
@@ -34,7 +34,7 @@ impl<'a> Peer<'a> {
         by_host().or_else(by_url).or_else(|| get("http.host").map(split_port))
     }
 
-    /// What the callee is called by; `None` when it is on the sender's own host, or takes its telemetry.
+    /// Returns the callee's name, or `None` for local calls and telemetry exports.
     #[must_use]
     pub fn callee(self) -> Option<&'a str> {
         match self {
@@ -44,7 +44,7 @@ impl<'a> Peer<'a> {
     }
 }
 
-/// The host that a probe of certificates was pointed at; a path on its own disk is none.
+/// Returns the target host of a certificate probe, or `None` if it checks a local file.
 pub(crate) fn probed_host(point: &MetricPoint) -> Option<&str> {
     let peer = match point.name.as_str() {
         "tlscheck.time_left" => split_port(point.resource.attributes.get("tlscheck.target")?),
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_host_is_found_wherever_it_stands() {
+    fn finds_host_in_any_attribute() {
         for (key, value, peer, callee) in [
             ("peer.service", "stock", Peer::Service("stock"), Some("stock")),
             ("server.address", "stock.shop", Peer::Host("stock.shop", ""), Some("stock.shop")),

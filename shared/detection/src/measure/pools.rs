@@ -1,17 +1,17 @@
 //! Pools of connections to databases: old and new conventions, HikariCP by way of Prometheus, and Go's `database/sql`.
 
-use super::{Found, Measure as M, attribute};
+use super::{Mapping, Measure as M, attribute};
 use picket_core::signal::MetricPoint;
 
-/// What a connection that is being used is called.
+/// State values of a connection that is in use.
 const USED: [&str; 3] = ["used", "inuse", "active"];
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
+pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let measure = match point.name.as_str() {
         "db.client.connection.count" | "db.client.connections.usage" | "db.sql.connection.open" => {
             let state = attribute(point, &["db.client.connection.state", "db.client.connections.state", "state", "status"]);
             if state.is_some_and(|state| !USED.contains(&state)) {
-                return Some(Found::Redundant);
+                return Some(Mapping::Redundant);
             }
             M::PoolUse
         }
@@ -25,5 +25,5 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
         _ => return None,
     };
     let pool = attribute(point, &["db.client.connection.pool.name", "db.client.connections.pool.name", "pool.name", "pool"]);
-    Some(Found::Measure(measure, pool))
+    Some(Mapping::Measure(measure, pool))
 }

@@ -1,18 +1,18 @@
 //! Measures of queues, from the Collector's receivers for Kafka and RabbitMQ, Kafka's own consumers, and Prometheus exporters.
 
-use super::{Found, Measure as M, attribute};
+use super::{Mapping, Measure as M, attribute};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
+pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let queue = match point.name.as_str() {
         "kafka.consumer_group.lag_sum" => attribute(point, &["group"]),
         "kafka.consumer.records_lag_max" => attribute(point, &["topic", "client-id"]),
         "kafka_consumergroup_lag_sum" => attribute(point, &["consumergroup"]),
         "rabbitmq_queue_messages_ready" => attribute(point, &["queue"]),
         "rabbitmq.message.current" if attribute(point, &["state"]) != Some("unacknowledged") => attribute(point, &["rabbitmq.queue.name"]),
-        // The sum over the partitions says the same.
-        "kafka.consumer_group.lag" | "rabbitmq.message.current" => return Some(Found::Redundant),
+        // The sum over the partitions is used instead.
+        "kafka.consumer_group.lag" | "rabbitmq.message.current" => return Some(Mapping::Redundant),
         _ => return None,
     };
-    Some(Found::Measure(M::QueueLength, queue))
+    Some(Mapping::Measure(M::QueueLength, queue))
 }

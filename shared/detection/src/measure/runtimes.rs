@@ -1,12 +1,12 @@
-//! The runtimes of Java, Go, .NET, Node.js and Python: what a program looks like from within.
+//! Measures of the Java, Go, .NET, Node.js and Python runtimes.
 
-use super::{Found, Measure as M, attribute};
+use super::{Mapping, Measure as M, attribute};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
+pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let name = point.name.as_str();
     let measure = match name {
-        // After a collection only what is still needed is left: before it, use rises and falls all the time.
+        // Usage after garbage collection shows live memory. Usage before it fluctuates constantly.
         "jvm.memory.used_after_last_gc"
         | "go.memory.used"
         | "dotnet.gc.last_collection.heap.size"
@@ -21,8 +21,8 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
         "http.server.active_requests" => M::RequestsActive,
         _ => {
             let runtimes = ["jvm.", "go.", "dotnet.", "v8js.", "nodejs.", "cpython.", "process.", "kestrel.", "aspnetcore."];
-            return runtimes.iter().any(|runtime| name.starts_with(runtime)).then_some(Found::Redundant);
+            return runtimes.iter().any(|runtime| name.starts_with(runtime)).then_some(Mapping::Redundant);
         }
     };
-    Some(Found::Measure(measure, attribute(point, &["jvm.memory.pool.name", "v8js.heap.space.name", "dotnet.gc.heap.generation", "type"])))
+    Some(Mapping::Measure(measure, attribute(point, &["jvm.memory.pool.name", "v8js.heap.space.name", "dotnet.gc.heap.generation", "type"])))
 }

@@ -1,10 +1,9 @@
-//! Calls that single spans tell of. They are samples: they give ratios and durations, not rates.
+//! Derives calls from spans. Spans are sampled, so they provide ratios and durations but not rates.
 
 use super::Peer;
 use super::calls::{Side, failed};
 use picket_core::signal::{Span, SpanKind};
 
-/// One call.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub(crate) struct SpanCall<'a> {
     pub side: Side,
@@ -24,7 +23,7 @@ pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
     };
     let named = span.peer_service.as_deref().filter(|name| !name.is_empty()).map(Peer::Service);
     let peer = if side == Side::Sent { named.or_else(|| Peer::of(&span.attributes)) } else { None };
-    // Clients mark what they asked wrongly as an error as well; a status says whose fault it is.
+    // Clients also mark their own bad requests as errors. The status code shows which side is at fault.
     let failed = failed(&span.attributes).unwrap_or(span.error);
     let to_store = ["db.system", "db.system.name", "messaging.system"].iter().any(|key| span.attributes.contains_key(*key));
     Some(SpanCall { side, peer, failed, ms: span.end.since_ms(span.start).max(0) as f64, to_store })

@@ -1,12 +1,12 @@
 //! Measures of databases, from their Prometheus exporters.
 
-use super::{Found, Measure as M, attribute};
+use super::{Mapping, Measure as M, attribute};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
+pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let measure = match point.name.as_str() {
         // The number of available connections adds nothing to the number of current ones.
-        "mongodb_ss_connections" if attribute(point, &["conn_type"]) != Some("current") => return Some(Found::Redundant),
+        "mongodb_ss_connections" if attribute(point, &["conn_type"]) != Some("current") => return Some(Mapping::Redundant),
         "pg_stat_database_numbackends"
         | "mysql_global_status_threads_connected"
         | "mysql_global_status_threads_running"
@@ -16,5 +16,5 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Found<'_>> {
         "redis_memory_used_bytes" => M::StoreMemory,
         _ => return None,
     };
-    Some(Found::Measure(measure, attribute(point, &["datname"])))
+    Some(Mapping::Measure(measure, attribute(point, &["datname"])))
 }

@@ -1,4 +1,4 @@
-//! What alerts ask of a service's telemetry.
+//! Looks up the nodes and volumes of a service, to attribute alerts.
 
 use super::ServiceState;
 
@@ -8,7 +8,6 @@ impl ServiceState {
         self.pods.values().any(|pod| pod.node.as_deref() == Some(node))
     }
 
-    /// True when a pod of it has the volume of the claim.
     pub fn has_volume(&self, claim: &str) -> bool {
         self.volumes.contains_key(claim)
     }

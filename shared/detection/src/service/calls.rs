@@ -1,4 +1,4 @@
-//! Calls of one kind, in windows: those that a service serves, or that it sends to one callee.
+//! Aggregates the calls that a service serves, or sends to one callee, into windows.
 
 use crate::cadence::is_due;
 use crate::counter::Increment;
@@ -7,27 +7,27 @@ use crate::measure::Source;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Fewer calls than this are no sample: windows before are added.
+/// Earlier windows are added to a sample until it has this many calls.
 const SAMPLE_MIN: f64 = 30.0;
 /// At most this many windows make one sample.
 const WINDOWS_MAX: usize = 6;
-/// Windows that the trend of failures is told from: six minutes if one ends every 5 s.
+/// Number of windows kept for the failure trend: six minutes at one window per 5 s.
 const TREND_MAX: usize = 72;
 /// The latest failures are compared with those of this time before, in ms, or of this many reports if they take longer.
 const PEAK_WITHIN_MS: i64 = 180_000;
 const PEAK_REPORTS: i64 = 6;
-/// A better source that has been silent for this long is gone.
-const SOURCE_GONE_MS: i64 = 600_000;
-/// Durations of single calls are kept this close to each other, as a factor.
-const NEAR: f64 = 1.05;
+/// A preferred source is replaced after this long without a report.
+const SOURCE_TIMEOUT_MS: i64 = 600_000;
+/// Ratio between adjacent bucket bounds for the durations of single calls.
+const BUCKET_GROWTH: f64 = 1.05;
 
-/// Calls in the open window, and in the windows before while there are too few to judge by.
+/// Calls in the open window and in recent windows, which fill up small samples.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Calls {
     open: Tally,
     before: VecDeque<Tally>,
     last_at: Option<Timestamp>,
-    /// The shortest interval of what came in the open window.
+    /// The shortest reporting interval in the open window.
     every_ms: Option<i64>,
     closed: Option<Timestamp>,
     /// Calls and failures of the latest windows, with the end of each.
@@ -51,11 +51,11 @@ pub(super) struct Sample {
 }
 
 impl Calls {
-    /// Notes who counts; false when a better source counts the same calls.
+    /// Records a report from `source`. Returns false if a better source counts the same calls.
     pub(super) fn count_by(&mut self, source: Source, at: Timestamp) -> bool {
         let last = self.sources.entry(source).or_insert(at);
         *last = at.max(*last);
-        !self.sources.iter().any(|(other, last)| source.yields_to(*other) && at.since_ms(*last) < SOURCE_GONE_MS)
+        !self.sources.iter().any(|(other, last)| source.yields_to(*other) && at.since_ms(*last) < SOURCE_TIMEOUT_MS)
     }
 
     /// True when metrics count these calls, so that spans need not.
@@ -75,7 +75,7 @@ impl Calls {
 
     /// Adds a single call.
     pub(super) fn add_one(&mut self, at: Timestamp, ms: f64, failed: bool) {
-        let near = NEAR.powf((ms.max(0.01).ln() / NEAR.ln()).ceil());
+        let near = BUCKET_GROWTH.powf((ms.max(0.01).ln() / BUCKET_GROWTH.ln()).ceil());
         self.open.latency.add(near, 1);
         self.open.count += 1.0;
         self.open.errors += f64::from(u8::from(failed));
@@ -84,7 +84,7 @@ impl Calls {
 
     /// Returns the share of calls that failed in the last two reports, relative to the highest share of two consecutive reports before. If few
     /// calls were seen, the true value is uncertain, and the result is the lower end of its likely range. Returns `None` if there were no calls.
-    pub(super) fn failing_still(&self, now: Timestamp, every_ms: i64) -> Option<f64> {
+    pub(super) fn errors_relative_to_peak(&self, now: Timestamp, every_ms: i64) -> Option<f64> {
         let reports = PEAK_REPORTS.max(PEAK_WITHIN_MS / every_ms.max(1_000));
         let share = |reports_ago: i64| {
             let ages_ms = reports_ago * every_ms..(reports_ago + 2) * every_ms;
@@ -122,7 +122,7 @@ impl Calls {
                 break;
             }
         }
-        // Without a single call in this window there is nothing new to judge.
+        // A window without calls has no new latency or error ratio.
         let alive = self.before.front().is_some_and(|t| t.count > 0.0);
         Some(Sample {
             p95_ms: latency.quantile(0.95).filter(|_| alive),
@@ -147,11 +147,11 @@ mod tests {
             }
             assert!(calls.close(now).is_some());
         }
-        calls.failing_still(now, 60_000)
+        calls.errors_relative_to_peak(now, 60_000)
     }
 
     #[test]
-    fn failures_that_become_fewer_are_told_from_steady_ones() {
+    fn distinguishes_declining_from_steady_failures() {
         let fewer = trend(300, &[0.3, 0.22, 0.16, 0.12]).unwrap();
         let steady = trend(300, &[0.3; 6]).unwrap();
         assert!(fewer < 0.55 && steady > 0.8, "{fewer} {steady}");
@@ -160,6 +160,6 @@ mod tests {
         assert!(slowly < 0.6, "{slowly}");
         let few_calls = trend(5, &[0.2; 4]).unwrap();
         assert!(few_calls < 0.5, "few calls do not prove that failures last: {few_calls}");
-        assert_eq!(Calls::default().failing_still(Timestamp(0), 60_000), None);
+        assert_eq!(Calls::default().errors_relative_to_peak(Timestamp(0), 60_000), None);
     }
 }

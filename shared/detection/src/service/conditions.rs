@@ -1,39 +1,39 @@
-//! Findings that need no baseline: limits that are reached, objects that run out, things that happened.
+//! Detects conditions that need no baseline: reached limits, filling volumes, expiring certificates and events.
 
 use super::container::Container;
 use super::latest::{Latest, Share};
-use super::{Found, ServiceState};
+use super::{Detection, ServiceState};
 use crate::forecast;
-use crate::series::{Figure, Series};
+use crate::series::{SeriesKind, Series};
 use crate::settings::DetectionSettings;
 use crate::suppress::Gate;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
-/// Direct signals' score.
-const CERTAIN: f64 = 10.0;
-/// Working set of the limit that counts as high in itself.
+/// Score of an anomaly that is observed directly.
+const DIRECT_SCORE: f64 = 10.0;
+/// Share of the memory limit above which usage is high, regardless of the baseline.
 const MEMORY_HIGH: f64 = 0.9;
-/// Below this, growth of memory is not yet anybody's business.
+/// Share of the memory limit below which growth is ignored.
 const MEMORY_FORECAST_FROM: f64 = 0.7;
-/// CPU use of the limit that counts as high in itself.
+/// Share of the CPU limit above which usage is high, regardless of the baseline.
 const CPU_HIGH: f64 = 0.9;
-/// Connections in use, of the pool.
+/// Share of connections in use above which a pool is full.
 pub(super) const POOL_FULL: f64 = 0.95;
-/// Free share of a volume that is too little, whatever its growth.
+/// A volume with a smaller free share is always reported.
 const DISK_FREE_MIN: f64 = 0.05;
-/// Free share that is too little when it shrinks.
+/// A volume with a smaller free share is reported if the share is falling.
 const DISK_FREE_LOW: f64 = 0.10;
 /// The horizon of a memory forecast covers at least this many reports.
 const HORIZON_REPORTS: i64 = 3;
-/// The least growth, of the limit, that a memory forecast is made from.
+/// Minimum growth for a memory forecast, as a share of the limit.
 const MEMORY_GROWTH_MIN: f64 = 0.02;
-/// The least fall, of the capacity, that a disk forecast is made from.
+/// Minimum fall for a disk forecast, as a share of the capacity.
 const DISK_FALL_MIN: f64 = 0.01;
 /// The kubelet evicts pods when less of a node's disk is free.
 const NODE_DISK_FREE_MIN: f64 = 0.10;
-/// Who has written this share of a node's disk is why it is full; the others on the node are not.
+/// A pod is blamed for a full node disk only if it uses at least this share.
 const FILLS_DISK: f64 = 0.10;
 
 struct Condition {
@@ -48,13 +48,13 @@ struct Condition {
     needed: u32,
     /// When it began, where that is earlier than its first breach.
     began: Option<Timestamp>,
-    /// The newest reading behind it: the same reading is not judged twice. `None` for what is judged by the time that it lasts.
+    /// Time of the newest reading, so that no reading counts twice. `None` if the condition is evaluated at every tick.
     read: Option<Timestamp>,
 }
 
 impl ServiceState {
     /// Evaluates every condition of the window that ends `now`.
-    pub(super) fn conditions(&mut self, now: Timestamp, settings: &DetectionSettings) -> Vec<Found> {
+    pub(super) fn conditions(&mut self, now: Timestamp, settings: &DetectionSettings) -> Vec<Detection> {
         let mut conditions = self.saturation(now, settings);
         conditions.extend(self.replicas(now, settings));
         conditions.extend(self.objects(now, settings));
@@ -69,16 +69,15 @@ impl ServiceState {
                 *last = c.read.unwrap_or_default();
             }
             if c.met {
-                // A condition that is no longer met stays active for a window. It is still reported as what it was: memory that a kill has
-                // just freed rose before.
+                // A condition stays active for one window after it was last met and keeps its detector. Memory that a kill has just freed is thus still reported as rising.
                 *detector = c.detector;
             }
             let detector = *detector;
             if gate.is_active() {
                 let onset = c.began.map_or(gate.onset(), |began| began.min(gate.onset()));
-                // Until the next reading what the last one said holds.
+                // A reading stays valid until the next one.
                 let last_seen = if c.met && c.read.is_some() { now } else { gate.last_seen() };
-                let mut one = self.found(c.symptom, detector, &c.series, CERTAIN, c.direction);
+                let mut one = self.detection(c.symptom, detector, &c.series, DIRECT_SCORE, c.direction);
                 one.anomaly = Anomaly { value: c.value, expected: c.expected, object: c.object, onset, last_seen, ..one.anomaly };
                 found.push(one);
             }
@@ -88,7 +87,7 @@ impl ServiceState {
     }
 
     fn saturation(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Condition> {
-        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.stamped(now));
+        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
         let mut conditions = Vec::new();
         let mut over = |symptom, series: &str, share: Option<Share>, bound: f64| {
             if let Some(Share { value, read, .. }) = share {
@@ -130,17 +129,17 @@ impl ServiceState {
             began: None,
             read: None,
         });
-        // Of several containers the one that is about to end, else the fullest.
-        let memory = self.series.values().filter(|series| series.figure() == Figure::MemoryFraction);
+        // Prefer a container that is forecast to reach its limit, then the fullest.
+        let memory = self.series.values().filter(|series| series.kind() == SeriesKind::MemoryFraction);
         let memory = memory.filter_map(|series| self.memory(series, now, settings));
         conditions.extend(memory.max_by(|a, b| a.detector.cmp(&b.detector).then(a.value.total_cmp(&b.value))));
         conditions
     }
 
-    /// Memory near its limit is context; memory that grows into its limit is a finding (and says so by being a forecast).
+    /// Memory near its limit is only context. Memory that grows towards the limit is reported as a forecast, which can open an incident.
     fn memory(&self, series: &Series, now: Timestamp, settings: &DetectionSettings) -> Option<Condition> {
         let (read, value) = series.latest().filter(|_| series.is_recent(now, settings))?;
-        let growth = (value > MEMORY_FORECAST_FROM).then(|| forecast::sure_rise(series.history(), MEMORY_GROWTH_MIN)).flatten();
+        let growth = (value > MEMORY_FORECAST_FROM).then(|| forecast::significant_rise(series.history(), MEMORY_GROWTH_MIN)).flatten();
         let left_s = growth.map_or(f64::INFINITY, |g| (1.0 - value).max(0.0) / g.per_s);
         let reports_s = (HORIZON_REPORTS * series.every_ms()) as f64 / 1_000.0;
         let will_end = left_s < settings.memory_horizon_s.max(reports_s);
@@ -153,7 +152,7 @@ impl ServiceState {
             value,
             expected: series.usual_if_known().unwrap_or(MEMORY_HIGH),
             direction: Direction::Up,
-            // A sure line is made of as many points as persistence asks for, and more.
+            // A significant trend already spans more points than `persistence` requires.
             needed: if will_end { settings.persistence.min(2) } else { settings.persistence },
             began: growth.filter(|_| will_end).map(|g| g.since),
             read: Some(read),
@@ -161,11 +160,11 @@ impl ServiceState {
     }
 
     fn replicas(&mut self, now: Timestamp, settings: &DetectionSettings) -> Option<Condition> {
-        let stamped = self.arrival.stamped(now);
+        let stamped = self.arrival.sender_time(now);
         let desired = self.desired.fresh(stamped, settings.stale_ms())?;
         let available = self.available.fresh(stamped, settings.stale_ms())?;
         if available + 0.5 < desired {
-            // Being scaled up is no failure: the count starts anew.
+            // Scaling up is not a failure, so restart the timer.
             let since = self.short_since.unwrap_or(now);
             self.short_since = Some(self.desired_changed.map_or(since, |changed| since.max(changed)));
         } else {
@@ -188,15 +187,15 @@ impl ServiceState {
     }
 
     fn objects(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Condition> {
-        // Objects are scraped less often than pods; what they said a minute ago still holds.
-        let (stale_ms, stamped) = (settings.stale_ms().max(300_000), self.arrival.stamped(now));
+        // Volumes and certificates are scraped less often than pods, so their readings stay valid longer.
+        let (stale_ms, stamped) = (settings.stale_ms().max(300_000), self.arrival.sender_time(now));
         let mut conditions = Vec::new();
         for (claim, volume) in &self.volumes {
             let (Some((at, available)), Some(capacity)) = (volume.available.back().copied(), volume.capacity.value()) else { continue };
-            if stamped.since_ms(at) > volume.cadence.patience_ms(stale_ms) || capacity <= 0.0 {
+            if stamped.since_ms(at) > volume.cadence.timeout_ms(stale_ms) || capacity <= 0.0 {
                 continue;
             }
-            let falling = forecast::sure_fall(&volume.available, DISK_FALL_MIN * capacity);
+            let falling = forecast::significant_fall(&volume.available, DISK_FALL_MIN * capacity);
             let left_s = falling.map_or(f64::INFINITY, |f| available.max(0.0) / f.per_s);
             let free = available / capacity;
             conditions.push(Condition {
@@ -208,7 +207,7 @@ impl ServiceState {
                 value: available,
                 expected: capacity,
                 direction: Direction::Down,
-                // A sure line is made of more points than persistence asks for, and of more fall than they waver by.
+                // A significant trend already spans more points than `persistence` requires, and exceeds the noise.
                 needed: if falling.is_some() { 1 } else { settings.persistence.min(2) },
                 began: None,
                 read: Some(at),
@@ -262,19 +261,19 @@ impl ServiceState {
         })
     }
 
-    /// What happened, by our clock. It is held until metrics of the same time have come: what they say belongs to it.
-    pub(super) fn events(&mut self, now: Timestamp) -> Vec<Found> {
+    /// Returns recent events in local time. They are retained until the metrics of the same time arrive, so that both can be correlated.
+    pub(super) fn events(&mut self, now: Timestamp) -> Vec<Detection> {
         let arrival = &self.arrival;
-        self.happened.retain(|_, h| arrival.seen(now).since_ms(arrival.ours(h.last)) <= h.hold_ms);
-        let held = self.happened.iter();
+        self.recent_events.retain(|_, h| arrival.measured_at(now).since_ms(arrival.local_time(h.last)) <= h.hold_ms);
+        let held = self.recent_events.iter();
         held.map(|((symptom, object), h)| {
-            let mut one = self.found(*symptom, DetectorKind::Direct, &h.series, CERTAIN, Direction::Up);
+            let mut one = self.detection(*symptom, DetectorKind::Direct, &h.series, DIRECT_SCORE, Direction::Up);
             one.anomaly = Anomaly {
                 pod: h.pod.clone().filter(|p| !p.is_empty()),
                 value: h.count as f64,
                 object: object.clone(),
-                onset: arrival.ours(h.first),
-                last_seen: arrival.ours(h.last),
+                onset: arrival.local_time(h.first),
+                last_seen: arrival.local_time(h.last),
                 ..one.anomaly
             };
             one

@@ -1,18 +1,18 @@
-//! One container of a pod: its use and its limits, and how it ended.
+//! Tracks the usage, limits and restarts of a container.
 
 use super::latest::{Latest, Share};
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-/// Readings in which a kill for memory shows: the last ones before the container was started again, and the first of the new one.
+/// Number of memory readings checked for an OOM kill: the last ones before a restart and the first after it.
 const READINGS: usize = 4;
-/// Share of the limit from which an unexplained end was one for want of memory.
-const NEARLY_ALL: f64 = 0.95;
-/// Restarts that make a crash loop, and the time within which.
+/// A restart without a reason counts as an OOM kill if usage reached this share of the limit.
+const OOM_SHARE: f64 = 0.95;
+/// This many restarts within `LOOP_MS` are a crash loop.
 const LOOP_RESTARTS: usize = 3;
 const LOOP_MS: i64 = 900_000;
 
-/// What is known of one container. Its name is empty where the emitter speaks of the whole pod.
+/// State of a container. Metrics of the whole pod are stored under an empty container name.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Container {
     pub memory: Latest,
@@ -28,14 +28,14 @@ pub(super) struct Container {
     pub disk_free: Latest,
     pub disk_size: Latest,
     pub disk_use: Latest,
-    /// Since when its CPU time counts: since it was started.
+    /// Start time of the CPU time counter, and thus of the container.
     pub started: Option<Timestamp>,
     shares: VecDeque<f64>,
     restarted: VecDeque<Timestamp>,
 }
 
 impl Container {
-    /// The limit, or what use and rest of it add up to.
+    /// Returns the reported memory limit, or else the sum of used and available memory.
     pub(super) fn limit(&self) -> Option<f64> {
         self.memory_limit.value().or_else(|| Some(self.memory.value()? + self.memory_free.value()?))
     }
@@ -48,7 +48,7 @@ impl Container {
         Share::of(&self.cpu, self.cpu_limit.value(), now, stale_ms)
     }
 
-    /// Remembers how full its memory was.
+    /// Records the current memory usage as a share of the limit.
     pub(super) fn note_memory(&mut self) {
         let share = self.memory.value().zip(self.limit()).filter(|(_, limit)| *limit > 0.0).map(|(used, limit)| used / limit);
         if self.shares.len() >= READINGS {
@@ -57,18 +57,18 @@ impl Container {
         self.shares.extend(share);
     }
 
-    /// It was started again. True when nothing but a want of memory explains it: its limits ends it without any other sign.
+    /// Records a restart. Returns true if memory was nearly full, which may be the only sign of an OOM kill.
     pub(super) fn restart(&mut self, at: Timestamp) -> bool {
         if self.restarted.len() >= LOOP_RESTARTS {
             self.restarted.pop_front();
         }
         self.restarted.push_back(at);
-        let was_full = self.shares.iter().any(|share| *share >= NEARLY_ALL);
+        let was_full = self.shares.iter().any(|share| *share >= OOM_SHARE);
         self.shares.clear();
         was_full
     }
 
-    /// True when it ends again and again.
+    /// Returns true if the container is in a crash loop.
     pub(super) fn is_looping(&self, at: Timestamp) -> bool {
         self.restarted.len() >= LOOP_RESTARTS && self.restarted.front().is_some_and(|first| at.since_ms(*first) <= LOOP_MS)
     }

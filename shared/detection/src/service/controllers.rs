@@ -1,110 +1,109 @@
-//! Controllers whose business looks like an intruder's: they read secrets, ask the cluster's API, or work on the node.
+//! Recognises controllers whose normal work looks like an intrusion: they read secrets, call the Kubernetes API or access the node.
 //!
-//! A name alone proves nothing, since an intruder can take any. A controller is recognised by two of three that agree: its namespace, its image
-//! and its service account.
+//! An intruder can choose any name, so two of three properties must match: namespace, image and service account.
 
 use picket_core::signal::SecurityEvent;
 
-/// What a rule of Falco sees, when it is some controller's business.
+/// An activity that triggers Falco rules but is normal for some controllers.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-enum Deed {
-    AsksTheApi,
-    ReadsSecrets,
-    WorksOnTheNode,
+enum Activity {
+    ApiAccess,
+    SecretAccess,
+    NodeAccess,
 }
 
-/// What an event says of its workload.
+/// Classification of a security event.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Conduct {
-    /// No controller that is known here.
+pub(super) enum Classification {
+    /// The workload is not a known controller.
     Unknown,
-    /// A known controller does what it is for.
-    Business,
+    /// A known controller does its normal work.
+    Expected,
     /// A known controller does something else.
     Unusual,
 }
 
 struct Controller {
     namespaces: &'static [&'static str],
-    /// Ends of image repositories, with their organisation: mirrors keep both.
+    /// Suffixes of image repositories, including the organisation, which mirrors preserve.
     images: &'static [&'static str],
     accounts: &'static [&'static str],
-    deeds: &'static [Deed],
+    activities: &'static [Activity],
 }
 
-use Deed::{AsksTheApi, ReadsSecrets, WorksOnTheNode};
+use Activity::{ApiAccess, SecretAccess, NodeAccess};
 
 const CONTROLLERS: [Controller; 10] = [
     Controller {
         namespaces: &["cert-manager"],
         images: &["jetstack/cert-manager-controller", "jetstack/cert-manager-cainjector", "jetstack/cert-manager-webhook"],
         accounts: &["cert-manager", "cert-manager-cainjector", "cert-manager-webhook"],
-        deeds: &[AsksTheApi, ReadsSecrets],
+        activities: &[ApiAccess, SecretAccess],
     },
     Controller {
         namespaces: &["velero"],
         images: &["velero/velero"],
         accounts: &["velero", "velero-server"],
-        deeds: &[AsksTheApi, ReadsSecrets, WorksOnTheNode],
+        activities: &[ApiAccess, SecretAccess, NodeAccess],
     },
     Controller {
         namespaces: &["kured", "kube-system"],
         images: &["kubereboot/kured", "weaveworks/kured"],
         accounts: &["kured"],
-        deeds: &[AsksTheApi, WorksOnTheNode],
+        activities: &[ApiAccess, NodeAccess],
     },
     Controller {
         namespaces: &["monitoring", "prometheus"],
         images: &["prometheus-operator/prometheus-operator", "prometheus-operator/prometheus-config-reloader"],
         accounts: &["prometheus-operator", "kube-prometheus-stack-operator"],
-        deeds: &[AsksTheApi, ReadsSecrets],
+        activities: &[ApiAccess, SecretAccess],
     },
     Controller {
         namespaces: &["monitoring", "prometheus"],
         images: &["prometheus/node-exporter"],
         accounts: &["node-exporter", "prometheus-node-exporter"],
-        deeds: &[WorksOnTheNode],
+        activities: &[NodeAccess],
     },
     Controller {
         namespaces: &["external-secrets"],
         images: &["external-secrets/external-secrets"],
         accounts: &["external-secrets"],
-        deeds: &[AsksTheApi, ReadsSecrets],
+        activities: &[ApiAccess, SecretAccess],
     },
     Controller {
         namespaces: &["argocd"],
         images: &["argoproj/argocd"],
         accounts: &["argocd-application-controller", "argocd-server", "argocd-repo-server"],
-        deeds: &[AsksTheApi, ReadsSecrets],
+        activities: &[ApiAccess, SecretAccess],
     },
     Controller {
         namespaces: &["flux-system"],
         images: &["fluxcd/source-controller", "fluxcd/kustomize-controller", "fluxcd/helm-controller", "fluxcd/notification-controller"],
         accounts: &["source-controller", "kustomize-controller", "helm-controller", "notification-controller"],
-        deeds: &[AsksTheApi, ReadsSecrets],
+        activities: &[ApiAccess, SecretAccess],
     },
     Controller {
         namespaces: &["kube-system", "calico-system", "tigera-operator"],
         images: &["cilium/cilium", "calico/node", "tigera/operator"],
         accounts: &["cilium", "calico-node", "tigera-operator"],
-        deeds: &[AsksTheApi, WorksOnTheNode],
+        activities: &[ApiAccess, NodeAccess],
     },
     Controller {
         namespaces: &["falco"],
         images: &["falcosecurity/falco", "falcosecurity/falco-no-driver"],
         accounts: &["falco"],
-        deeds: &[AsksTheApi, WorksOnTheNode],
+        activities: &[ApiAccess, NodeAccess],
     },
 ];
 
-/// Rules that see such deeds, as Falco names them.
-const RULES: [(Deed, &[&str]); 3] = [
+/// The Falco rules that each activity triggers.
+const RULES: [(Activity, &[&str]); 3] = [
     (
-        AsksTheApi,
+        ApiAccess,
         &["Contact K8S API Server From Container", "K8s Serviceaccount Created", "K8s ConfigMap Created", "K8s ConfigMap Deleted"],
     ),
     (
-        ReadsSecrets,
+        SecretAccess,
         &[
             "Read sensitive file untrusted",
             "Read sensitive file trusted after startup",
@@ -118,7 +117,7 @@ const RULES: [(Deed, &[&str]); 3] = [
         ],
     ),
     (
-        WorksOnTheNode,
+        NodeAccess,
         &[
             "Launch Privileged Container",
             "Launch Sensitive Mount Container",
@@ -134,15 +133,15 @@ const RULES: [(Deed, &[&str]); 3] = [
     ),
 ];
 
-/// Judges an event by who does it and by what that one is for.
-pub(super) fn conduct(event: &SecurityEvent) -> Conduct {
-    let deed = RULES.iter().find(|(_, rules)| rules.iter().any(|rule| rule.eq_ignore_ascii_case(&event.rule))).map(|(deed, _)| *deed);
+/// Classifies an event by whether its activity is normal for the workload.
+pub(super) fn classify(event: &SecurityEvent) -> Classification {
+    let activity = RULES.iter().find(|(_, rules)| rules.iter().any(|rule| rule.eq_ignore_ascii_case(&event.rule))).map(|(activity, _)| *activity);
     let who = Identity::of(event);
-    let known = CONTROLLERS.iter().find(|controller| who.is(controller)).map(|controller| controller.deeds);
-    match known.or_else(|| who.is_operator().then_some(&[AsksTheApi][..])) {
-        None => Conduct::Unknown,
-        Some(deeds) if deed.is_some_and(|deed| deeds.contains(&deed)) => Conduct::Business,
-        Some(_) => Conduct::Unusual,
+    let known = CONTROLLERS.iter().find(|controller| who.is(controller)).map(|controller| controller.activities);
+    match known.or_else(|| who.is_operator().then_some(&[ApiAccess][..])) {
+        None => Classification::Unknown,
+        Some(activities) if activity.is_some_and(|activity| activities.contains(&activity)) => Classification::Expected,
+        Some(_) => Classification::Unusual,
     }
 }
 
@@ -177,7 +176,7 @@ impl<'a> Identity<'a> {
         agrees.into_iter().filter(|one| *one).count() >= 2
     }
 
-    /// Any other operator: its image is called so, and its service account or its namespace as well.
+    /// Returns true if "operator" appears in the image name and in the service account or namespace.
     fn is_operator(&self) -> bool {
         let name = self.image.rsplit('/').next().unwrap_or_default();
         name.contains("operator") && (self.account.contains("operator") || self.namespace.contains("operator"))
@@ -191,8 +190,8 @@ mod tests {
     use picket_core::signal::Resource;
     use picket_core::time::Timestamp;
 
-    fn judged(namespace: &str, rule: &str, fields: &[(&str, &str)]) -> Conduct {
-        conduct(&SecurityEvent {
+    fn judged(namespace: &str, rule: &str, fields: &[(&str, &str)]) -> Classification {
+        classify(&SecurityEvent {
             resource: Resource { service: ServiceId::new("east", namespace, "cert-manager"), ..Resource::default() },
             at: Timestamp(0),
             rule: rule.to_owned(),
@@ -206,22 +205,22 @@ mod tests {
     fn two_of_three_must_agree() {
         let image = ("container.image.repository", "registry.corp:5000/jetstack/cert-manager-controller");
         let reads = "Read sensitive file untrusted";
-        assert_eq!(judged("cert-manager", reads, &[image]), Conduct::Business);
+        assert_eq!(judged("cert-manager", reads, &[image]), Classification::Expected);
         assert_eq!(
             judged("shop", "K8s Secret Get Successfully", &[("ka.user.name", "system:serviceaccount:cert-manager:cert-manager")]),
-            Conduct::Business
+            Classification::Expected
         );
-        assert_eq!(judged("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]), Conduct::Business);
-        assert_eq!(judged("cert-manager", reads, &[]), Conduct::Unknown, "a namespace is a name");
-        assert_eq!(judged("shop", reads, &[image]), Conduct::Unknown, "an image can be borrowed");
-        assert_eq!(judged("cert-manager", reads, &[("container.image.repository", "evil/cert-manager-controller")]), Conduct::Unknown);
-        assert_eq!(judged("cert-manager", "Launch Privileged Container", &[image]), Conduct::Unusual, "it is not for that");
+        assert_eq!(judged("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]), Classification::Expected);
+        assert_eq!(judged("cert-manager", reads, &[]), Classification::Unknown, "the namespace alone is not enough");
+        assert_eq!(judged("shop", reads, &[image]), Classification::Unknown, "an image can be borrowed");
+        assert_eq!(judged("cert-manager", reads, &[("container.image.repository", "evil/cert-manager-controller")]), Classification::Unknown);
+        assert_eq!(judged("cert-manager", "Launch Privileged Container", &[image]), Classification::Unusual, "cert-manager needs no privileges");
     }
 
     #[test]
     fn an_operator_may_ask_the_api_and_no_more() {
         let fields = [("container.image.repository", "quay.io/strimzi/operator"), ("k8s.sa.name", "strimzi-cluster-operator")];
-        assert_eq!(judged("kafka", "Contact K8S API Server From Container", &fields), Conduct::Business);
-        assert_eq!(judged("kafka", "Read sensitive file untrusted", &fields), Conduct::Unusual);
+        assert_eq!(judged("kafka", "Contact K8S API Server From Container", &fields), Classification::Expected);
+        assert_eq!(judged("kafka", "Read sensitive file untrusted", &fields), Classification::Unusual);
     }
 }

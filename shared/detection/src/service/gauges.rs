@@ -1,11 +1,8 @@
-//! Gauges that picket has no meaning for: what a service measures of its own. Each is watched by a streaming detector, which tells when the
-//! series is where it never was.
+//! Watches application-specific gauges that Picket does not recognise. A streaming detector reports values unlike any earlier ones.
 //!
-//! Of thousands of such series some are always somewhere new. What is told must therefore be the newest thing that any of the cluster's
-//! series has shown for hours: a record among n values in random order has a chance of 1 / n (A. Rényi, "Théorie des éléments saillants
-//! d'une suite d'observations", 1962), so chance tells of one thing in [`Records::WITHIN_MS`], however many series there are.
+//! Among thousands of series, some always show new values. A novelty is therefore reported only if it is the highest of any series in the cluster for hours. The last of n values in random order is a record with probability 1 / n (A. Rényi, "Théorie des éléments saillants d'une suite d'observations", 1962), so there is about one false alarm per [`NoveltyRecords::WITHIN_MS`], regardless of the number of series.
 
-use super::{Found, OBJECTS_MAX, ServiceState};
+use super::{Detection, OBJECTS_MAX, ServiceState};
 use crate::settings::DetectionSettings;
 use crate::stream::{StreamDetector, StreamProfile};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -13,23 +10,23 @@ use picket_core::signal::MetricPoint;
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-/// Longer names of series (metric and attributes) are cut: they are shown to people.
+/// Longer series names are truncated for display.
 const NAME_MAX_CHARS: usize = 200;
-/// Scores of anomalies end here, as those of direct signals.
+/// Maximum anomaly score, equal to that of direct signals.
 const SCORE_MAX: f64 = 10.0;
 
-/// One such gauge: its open window, its detector, and what is told of it at present.
+/// The open window, detector and current anomaly of one gauge.
 #[derive(Clone, Debug)]
 pub(super) struct Gauge {
     sum: f64,
     count: u32,
     stream: StreamDetector,
     closed: Option<Timestamp>,
-    told: Option<Told>,
+    reported: Option<GaugeAnomaly>,
 }
 
 #[derive(Copy, Clone, Debug)]
-struct Told {
+struct GaugeAnomaly {
     at: Timestamp,
     until: Timestamp,
     value: f64,
@@ -39,28 +36,28 @@ struct Told {
 
 /// The greatest novelties of the cluster's gauges.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Records {
-    /// What can still be the greatest, oldest and greatest first.
-    kept: VecDeque<(Timestamp, f64)>,
+pub(crate) struct NoveltyRecords {
+    /// Candidates for the maximum, oldest and highest first.
+    candidates: VecDeque<(Timestamp, f64)>,
 }
 
-impl Records {
-    /// How far back a record must reach.
+impl NoveltyRecords {
+    /// A record must be the highest novelty within this time.
     pub const WITHIN_MS: i64 = 6 * 3_600_000;
-    /// Beyond so many the least are let go.
-    const KEPT_MAX: usize = 4_096;
+    /// Beyond this number, the lowest candidates are dropped.
+    const CANDIDATES_MAX: usize = 4_096;
 
-    /// Takes a novelty; true when there was none as great within the time.
+    /// Adds a novelty. Returns true if it is a record.
     fn take(&mut self, at: Timestamp, novelty: f64) -> bool {
-        while self.kept.front().is_some_and(|(then, _)| at.since_ms(*then) > Self::WITHIN_MS) {
-            self.kept.pop_front();
+        while self.candidates.front().is_some_and(|(then, _)| at.since_ms(*then) > Self::WITHIN_MS) {
+            self.candidates.pop_front();
         }
-        while self.kept.back().is_some_and(|(_, other)| *other <= novelty) {
-            self.kept.pop_back();
+        while self.candidates.back().is_some_and(|(_, other)| *other <= novelty) {
+            self.candidates.pop_back();
         }
-        let is_record = self.kept.is_empty();
-        if self.kept.len() < Self::KEPT_MAX {
-            self.kept.push_back((at, novelty));
+        let is_record = self.candidates.is_empty();
+        if self.candidates.len() < Self::CANDIDATES_MAX {
+            self.candidates.push_back((at, novelty));
         }
         is_record
     }
@@ -68,11 +65,11 @@ impl Records {
 
 impl Gauge {
     fn new() -> Self {
-        Self { sum: 0.0, count: 0, stream: StreamDetector::new(&StreamProfile::lean()), closed: None, told: None }
+        Self { sum: 0.0, count: 0, stream: StreamDetector::new(&StreamProfile::lean()), closed: None, reported: None }
     }
 
-    /// Closes the window: the mean of what came in it is one observation.
-    fn close(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut Records) {
+    /// Closes the window and passes its mean to the detector.
+    fn close(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut NoveltyRecords) {
         if self.count == 0 {
             return;
         }
@@ -82,10 +79,10 @@ impl Gauge {
         let is_record = records.take(now, seen.novelty);
         let gap_ms = self.closed.replace(now).map_or(0, |before| now.since_ms(before));
         if seen.is_alert() && is_record {
-            // 1/2, 2/3, 4/5: once, twice, four times the bar.
+            // Scores of 1/2, 2/3 and 4/5 mean 1, 2 and 4 times the threshold.
             let times = seen.score / (1.0 - seen.score);
             let until = now.plus_ms(settings.event_hold_ms.max(gap_ms.saturating_mul(2)));
-            self.told = Some(Told {
+            self.reported = Some(GaugeAnomaly {
                 at: now,
                 until,
                 value,
@@ -96,7 +93,7 @@ impl Gauge {
     }
 }
 
-/// A series by its metric and attributes.
+/// Builds the name of a series from its metric and attributes.
 pub(super) fn series_of(point: &MetricPoint) -> String {
     let mut name = point.name.clone();
     for (key, value) in &point.attributes {
@@ -119,20 +116,20 @@ impl ServiceState {
         }
     }
 
-    /// Closes their windows; what is unusual.
-    pub(super) fn unusual_gauges(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut Records) -> Vec<Found> {
+    /// Closes the windows of all gauges and returns their anomalies.
+    pub(super) fn unusual_gauges(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut NoveltyRecords) -> Vec<Detection> {
         for gauge in self.gauges.values_mut() {
             gauge.close(now, settings, records);
         }
-        let told = self.gauges.iter().filter_map(|(name, gauge)| Some((name, gauge.told.filter(|told| now <= told.until)?)));
-        told.map(|(name, told)| {
-            let direction = if told.value >= told.usual { Direction::Up } else { Direction::Down };
-            let mut found = self.found(Symptom::MetricUnusual, DetectorKind::Baseline, name, told.score, direction);
+        let reported = self.gauges.iter().filter_map(|(name, gauge)| Some((name, gauge.reported.filter(|reported| now <= reported.until)?)));
+        reported.map(|(name, reported)| {
+            let direction = if reported.value >= reported.usual { Direction::Up } else { Direction::Down };
+            let mut found = self.detection(Symptom::MetricUnusual, DetectorKind::Baseline, name, reported.score, direction);
             found.anomaly = Anomaly {
-                value: told.value,
-                expected: told.usual,
-                onset: told.at,
-                last_seen: told.at,
+                value: reported.value,
+                expected: reported.usual,
+                onset: reported.at,
+                last_seen: reported.at,
                 object: Some(name.clone()),
                 ..found.anomaly
             };
@@ -147,31 +144,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chance_makes_one_record_in_its_time_however_many_series_there_are() {
+    fn false_alarms_do_not_grow_with_series_count() {
         for series in [1_u64, 10, 1_000] {
-            let mut records = Records::default();
+            let mut records = NoveltyRecords::default();
             let mut state = 7_u64;
-            let mut told = 0;
-            let ticks = 4 * Records::WITHIN_MS / 60_000;
+            let mut reported = 0;
+            let ticks = 4 * NoveltyRecords::WITHIN_MS / 60_000;
             for tick in 0..ticks {
                 for _ in 0..series {
                     // Knuth's generator (MMIX).
                     state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
                     let novelty = (state >> 11) as f64 / (1_u64 << 53) as f64;
                     let is_record = records.take(Timestamp(tick * 60_000), novelty);
-                    told += u32::from(is_record && tick > ticks / 4);
+                    reported += u32::from(is_record && tick > ticks / 4);
                 }
             }
-            assert!(told <= 12, "{told} records of {series} series in three times the time");
+            assert!(reported <= 12, "{reported} records of {series} series in three times the time");
         }
     }
 
     #[test]
-    fn what_is_greater_than_all_of_hours_is_a_record_and_its_equal_later_is_none_until_then() {
-        let mut records = Records::default();
+    fn record_suppresses_lower_values_until_it_expires() {
+        let mut records = NoveltyRecords::default();
         records.take(Timestamp(0), 1.0);
         assert!(records.take(Timestamp(1_000), 5.0));
         assert!(!records.take(Timestamp(2_000), 4.0));
-        assert!(records.take(Timestamp(2_001 + Records::WITHIN_MS), 2.0), "the greater one is too old, 4.0 as well");
+        assert!(records.take(Timestamp(2_001 + NoveltyRecords::WITHIN_MS), 2.0), "the greater one is too old, 4.0 as well");
     }
 }

@@ -1,19 +1,18 @@
-//! Whether a service's requests are measured in full, and for how long there were none.
+//! Computes the idle time of a service from the reports of its pods.
 
 use super::{Pod, ServiceState};
-use crate::idleness::{Idleness, Stretch};
+use crate::idleness::{Idleness, ReportRun};
 use crate::settings::DetectionSettings;
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
 
 impl ServiceState {
-    /// Counts up to `now`. The service is measured as far as `replicas` of its pods have reported: those that reported last, since a pod
-    /// that was replaced or scaled down is not waited for, and one that never reports leaves the others too few.
+    /// Updates the idle time up to `now`, from the `replicas` pods that reported last. This ignores pods that were replaced or scaled down. If fewer pods report, the service counts as unmeasured.
     pub fn idleness(&mut self, replicas: u32, now: Timestamp, settings: &DetectionSettings) -> Idleness {
-        let mut pods: Vec<Stretch> = self.pods.values().filter_map(Pod::requests_reported).collect();
+        let mut pods: Vec<ReportRun> = self.pods.values().filter_map(Pod::requests_reported).collect();
         pods.sort_unstable_by_key(|reported| Reverse(reported.until()));
-        let reported = pods.get(..replicas as usize).and_then(|pods| pods.iter().copied().reduce(Stretch::common));
-        let now = self.arrival.stamped(now);
+        let reported = pods.get(..replicas as usize).and_then(|pods| pods.iter().copied().reduce(ReportRun::common));
+        let now = self.arrival.sender_time(now);
         if let Some(reported) = reported {
             self.requests.count(reported, now);
         }

@@ -1,9 +1,9 @@
-//! A gauge's latest value, and how often it comes.
+//! The latest value of a gauge and its reporting interval.
 
 use crate::cadence::Cadence;
 use picket_core::time::Timestamp;
 
-/// What a gauge said last. It speaks of now until its next reports are missing.
+/// The latest value of a gauge. It is valid until the gauge times out.
 #[derive(Copy, Clone, Debug, Default)]
 pub(super) struct Latest {
     last: Option<(Timestamp, f64)>,
@@ -11,7 +11,7 @@ pub(super) struct Latest {
 }
 
 impl Latest {
-    /// Takes a value; one that is not newer than the last changes nothing, and gives false.
+    /// Stores a value. Returns false and changes nothing if it is not newer than the last one.
     pub(super) fn set(&mut self, at: Timestamp, value: f64) -> bool {
         if self.last.is_some_and(|(last, _)| at <= last) {
             return false;
@@ -31,9 +31,9 @@ impl Latest {
         self.last.map(|(_, value)| value)
     }
 
-    /// The value, unless it is too old to say anything of now.
+    /// Returns the value unless it is stale.
     pub(super) fn fresh(&self, now: Timestamp, stale_ms: i64) -> Option<f64> {
-        self.last.filter(|(at, _)| now.since_ms(*at) <= self.cadence.patience_ms(stale_ms)).map(|(_, value)| value)
+        self.last.filter(|(at, _)| now.since_ms(*at) <= self.cadence.timeout_ms(stale_ms)).map(|(_, value)| value)
     }
 
     pub(super) const fn cadence(&self) -> Cadence {
@@ -41,18 +41,18 @@ impl Latest {
     }
 }
 
-/// A share that was read, for a series that is fed once per report.
+/// A usage as a share of its limit.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub(super) struct Share {
     pub value: f64,
-    /// When its newer part was measured.
+    /// When the usage was measured.
     pub read: Timestamp,
     /// Time between its reports.
     pub every_ms: i64,
 }
 
 impl Share {
-    /// `part` of `whole`; limits change rarely, so any age of the whole will do.
+    /// Divides `part` by `whole`. Limits rarely change, so `whole` may be of any age.
     pub(super) fn of(part: &Latest, whole: Option<f64>, now: Timestamp, stale_ms: i64) -> Option<Self> {
         let (value, whole) = (part.fresh(now, stale_ms)?, whole.filter(|whole| *whole > 0.0)?);
         Some(Self { value: value / whole, read: part.last()?.0, every_ms: part.cadence().last_ms() })

@@ -1,4 +1,4 @@
-//! What is known of one service: its pods, its open window, its series and conditions.
+//! The state of one service: its pods, open window, series and conditions.
 
 mod alerts;
 mod arrival;
@@ -18,31 +18,31 @@ mod security;
 mod window;
 
 pub(crate) use arrival::{Arrival, median};
-pub(crate) use gauges::Records;
+pub(crate) use gauges::NoveltyRecords;
 
 use crate::cadence::Cadence;
-use crate::idleness::RequestWatch;
-use crate::joint::Joint;
+use crate::idleness::IdleTracker;
+use crate::joint::JointDetector;
 use crate::processes::Processes;
 use crate::series::Series;
 use crate::settings::DetectionSettings;
 use crate::suppress::Gate;
-use crate::use_summary::LongUse;
+use crate::use_summary::UsageHistory;
 use calls::Calls;
 use latest::Latest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use pod::Pod;
-use requests::Traced;
+use requests::TracedCalls;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Bound on pods per service.
 const PODS_MAX: usize = 1_000;
 /// Bound on volumes, certificates, peers and event kinds per service.
 const OBJECTS_MAX: usize = 100;
-/// A pod not heard of for this long is forgotten.
-const POD_FORGOTTEN_MS: i64 = 600_000;
+/// A pod is removed after this long without a report.
+const POD_EXPIRY_MS: i64 = 600_000;
 
 #[derive(Clone, Debug, Default)]
 struct Volume {
@@ -51,9 +51,9 @@ struct Volume {
     cadence: Cadence,
 }
 
-/// A thing that happened, held for a while.
+/// Recent occurrences of an event, retained for `hold_ms`.
 #[derive(Clone, Debug)]
-struct Happened {
+struct RecentEvent {
     first: Timestamp,
     last: Timestamp,
     count: u64,
@@ -67,7 +67,7 @@ enum SeriesKey<'a> {
     Latency,
     Errors,
     Rate,
-    /// Of a container; its name is empty while the service's pods have one.
+    /// The field is the container name. It is empty if the pods have only one container.
     Cpu(&'a str),
     Memory(&'a str),
     ErrorLogs,
@@ -75,9 +75,9 @@ enum SeriesKey<'a> {
     PeerErrors(&'a str),
 }
 
-/// A detected anomaly with its peer still by name.
+/// A detected anomaly whose peer name has not been resolved yet.
 #[derive(Clone, Debug)]
-pub(crate) struct Found {
+pub(crate) struct Detection {
     pub anomaly: Anomaly,
     pub peer_name: Option<String>,
 }
@@ -88,20 +88,20 @@ pub(crate) struct ServiceState {
     id: ServiceId,
     arrival: Arrival,
     last_seen: Timestamp,
-    /// How often its metrics come.
+    /// Reporting interval of its metrics.
     cadence: Cadence,
-    /// How often a process of it reports the requests that it serves.
+    /// Interval at which one process reports the requests that it serves.
     requests_every_ms: Option<i64>,
     pods: BTreeMap<String, Pod>,
-    /// The container that the service is about, of several: not the proxy beside it.
+    /// Name of the main container, as opposed to its sidecars.
     main: String,
     served: Calls,
     /// By callee.
     sent: BTreeMap<String, Calls>,
-    traced: Traced,
-    /// The shortest interval of the rates that came since the series of rates was fed.
-    rate_news: Option<i64>,
-    /// Of each series of shares, the newest reading that is in it.
+    traced: TracedCalls,
+    /// Shortest interval of the rates that arrived since the rate series was last updated.
+    pending_rate_interval_ms: Option<i64>,
+    /// Time of the newest reading in each CPU and memory series.
     read: BTreeMap<String, Timestamp>,
     desired: Latest,
     desired_changed: Option<Timestamp>,
@@ -112,23 +112,23 @@ pub(crate) struct ServiceState {
     /// Latest burn rate of each objective's error budget.
     burn_rates: BTreeMap<String, Latest>,
     error_logs: u64,
-    happened: BTreeMap<(Symptom, Option<String>), Happened>,
+    recent_events: BTreeMap<(Symptom, Option<String>), RecentEvent>,
     findings: security::Findings,
     series: BTreeMap<String, Series>,
     gauges: BTreeMap<String, gauges::Gauge>,
     /// Time that runtimes have kept their programs waiting, by series.
     pauses: BTreeMap<String, Processes>,
-    /// With the newest reading that each has judged, and the detector that was last sure of it.
+    /// For each condition: its gate, the time of the last evaluated reading, and the detector that last found it met.
     gates: BTreeMap<(Symptom, Option<String>), (Gate, Timestamp, DetectorKind)>,
-    joint: Joint,
-    long: LongUse,
-    requests: RequestWatch,
+    joint: JointDetector,
+    long: UsageHistory,
+    requests: IdleTracker,
     version: Option<String>,
     /// Pod templates of the service, each with the time of its last report.
     templates: BTreeMap<String, Timestamp>,
     /// Time of the first report.
     known_since: Option<Timestamp>,
-    /// Points left out because a bound was reached.
+    /// Number of points dropped because a limit was reached.
     pub left_out: u64,
 }
 
@@ -145,8 +145,8 @@ impl ServiceState {
             main: String::new(),
             served: Calls::default(),
             sent: BTreeMap::new(),
-            traced: Traced::default(),
-            rate_news: None,
+            traced: TracedCalls::default(),
+            pending_rate_interval_ms: None,
             read: BTreeMap::new(),
             desired: Latest::default(),
             desired_changed: None,
@@ -156,15 +156,15 @@ impl ServiceState {
             certificates: BTreeMap::new(),
             burn_rates: BTreeMap::new(),
             error_logs: 0,
-            happened: BTreeMap::new(),
+            recent_events: BTreeMap::new(),
             findings: security::Findings::default(),
             series: BTreeMap::new(),
             gauges: BTreeMap::new(),
             pauses: BTreeMap::new(),
             gates: BTreeMap::new(),
-            joint: Joint::new(seed),
-            long: LongUse::default(),
-            requests: RequestWatch::default(),
+            joint: JointDetector::new(seed),
+            long: UsageHistory::default(),
+            requests: IdleTracker::default(),
             version: None,
             templates: BTreeMap::new(),
             known_since: None,
@@ -181,17 +181,15 @@ impl ServiceState {
         self.requests_every_ms
     }
 
-    /// How its telemetry arrives.
     pub const fn arrival(&self) -> &Arrival {
         &self.arrival
     }
 
-    /// The same, to be judged.
     pub const fn arrival_mut(&mut self) -> &mut Arrival {
         &mut self.arrival
     }
 
-    /// Pods that still speak. One that misses a report which its siblings made is gone: its last figures describe nobody.
+    /// Returns the pods that still report. A pod that misses a report which its siblings made counts as gone.
     fn live_pods(&self, settings: &DetectionSettings) -> impl Iterator<Item = &Pod> {
         let newest = self.pods.values().map(|pod| pod.last_seen).max().unwrap_or_default();
         let silent_ms = settings.interval_ms + settings.interval_ms / 2;
@@ -200,7 +198,7 @@ impl ServiceState {
 
     /// Returns the highest burn rate of the service's error budgets. Values that are no longer reported are ignored.
     pub fn burn_rate(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
-        let stamped = self.arrival.stamped(now);
+        let stamped = self.arrival.sender_time(now);
         self.burn_rates.values().filter_map(|rate| rate.fresh(stamped, settings.stale_ms())).reduce(f64::max)
     }
 

@@ -3,7 +3,7 @@
 use super::container::Container;
 use super::gauges::series_of;
 use super::pod::{Pod, sender};
-use super::{Happened, OBJECTS_MAX, POD_FORGOTTEN_MS, PODS_MAX, SeriesKey, ServiceState, Volume};
+use super::{RecentEvent, OBJECTS_MAX, POD_EXPIRY_MS, PODS_MAX, SeriesKey, ServiceState, Volume};
 use crate::changes::{ChangeLog, attribute};
 use crate::measure::{Meaning, Measure, Reading, is_error, meaning};
 use crate::settings::DetectionSettings;
@@ -14,7 +14,7 @@ use picket_core::time::Timestamp;
 
 /// Context of a reading.
 #[derive(Copy, Clone)]
-struct Taking<'a> {
+struct ReadingContext<'a> {
     resource: &'a Resource,
     at: Timestamp,
     settings: &'a DetectionSettings,
@@ -25,7 +25,7 @@ impl ServiceState {
         let name = sender(resource);
         if !self.pods.contains_key(name) {
             if self.pods.len() >= PODS_MAX {
-                self.pods.retain(|_, pod| at.since_ms(pod.last_seen) < POD_FORGOTTEN_MS);
+                self.pods.retain(|_, pod| at.since_ms(pod.last_seen) < POD_EXPIRY_MS);
             }
             if self.pods.len() >= PODS_MAX {
                 self.left_out += 1;
@@ -44,7 +44,7 @@ impl ServiceState {
 
     /// Processes a metric point about `resource`.
     pub fn observe_metric(&mut self, point: &MetricPoint, resource: &Resource, settings: &DetectionSettings, changes: &mut ChangeLog) {
-        let taking = Taking { resource, at: point.at, settings };
+        let context = ReadingContext { resource, at: point.at, settings };
         match meaning(point) {
             Meaning::Calls(calls) => self.observe_calls(point, resource, &calls, settings),
             Meaning::Reading(reading) if !reading.value.is_finite() => {}
@@ -52,11 +52,11 @@ impl ServiceState {
             Meaning::Reading(reading) => match reading.measure {
                 Measure::ReplicasDesired => self.observe_desired(point.at, reading.value, changes),
                 Measure::ReplicasAvailable => drop(self.available.set(point.at, reading.value)),
-                Measure::VolumeFree | Measure::VolumeSize => self.observe_volume(reading, taking),
+                Measure::VolumeFree | Measure::VolumeSize => self.observe_volume(reading, context),
                 Measure::CertificateLeft => self.observe_certificate(reading, point.at),
                 Measure::BurnRate => self.observe_burn_rate(reading, point.at),
-                Measure::PoolUse | Measure::PoolLimit => self.observe_pool(reading, taking),
-                _ => self.observe_container(point, reading, taking),
+                Measure::PoolUse | Measure::PoolLimit => self.observe_pool(reading, context),
+                _ => self.observe_container(point, reading, context),
             },
             Meaning::Redundant => {}
             Meaning::Unknown => {
@@ -92,12 +92,12 @@ impl ServiceState {
         let before = self.desired.value();
         self.desired.set(at, value);
         if let Some(before) = before.filter(|before| (before - value).abs() >= 0.5) {
-            self.desired_changed = Some(self.arrival.comes(at));
-            changes.push(&self.id, ChangeKind::Scaling, self.arrival.ours(at), format!("desired replicas {before} became {value}"));
+            self.desired_changed = Some(self.arrival.arrival_time(at));
+            changes.push(&self.id, ChangeKind::Scaling, self.arrival.local_time(at), format!("desired replicas {before} became {value}"));
         }
     }
 
-    fn observe_volume(&mut self, reading: Reading<'_>, taking: Taking<'_>) {
+    fn observe_volume(&mut self, reading: Reading<'_>, context: ReadingContext<'_>) {
         let Some(claim) = reading.object else { return };
         if !self.volumes.contains_key(claim) && self.volumes.len() >= OBJECTS_MAX {
             self.left_out += 1;
@@ -105,9 +105,9 @@ impl ServiceState {
         }
         let volume = self.volumes.entry(claim.to_owned()).or_default();
         if reading.measure == Measure::VolumeSize {
-            volume.observe_size(taking.at, reading.value);
+            volume.observe_size(context.at, reading.value);
         } else {
-            volume.observe_free(taking.at, reading.value, taking.settings.history_max);
+            volume.observe_free(context.at, reading.value, context.settings.history_max);
         }
     }
 
@@ -132,15 +132,15 @@ impl ServiceState {
         self.burn_rates.entry(objective.to_owned()).or_default().set(at, reading.value);
     }
 
-    fn observe_pool(&mut self, reading: Reading<'_>, taking: Taking<'_>) {
-        let pool = self.pod(taking.resource, taking.at).and_then(|pod| pod.pool(reading.object.unwrap_or("")));
+    fn observe_pool(&mut self, reading: Reading<'_>, context: ReadingContext<'_>) {
+        let pool = self.pod(context.resource, context.at).and_then(|pod| pod.pool(reading.object.unwrap_or("")));
         let Some(pool) = pool else { return };
         let value = if reading.measure == Measure::PoolUse { &mut pool.used } else { &mut pool.limit };
-        value.set(taking.at, reading.value);
+        value.set(context.at, reading.value);
     }
 
-    fn observe_container(&mut self, point: &MetricPoint, reading: Reading<'_>, taking: Taking<'_>) {
-        let Taking { resource, at, settings } = taking;
+    fn observe_container(&mut self, point: &MetricPoint, reading: Reading<'_>, context: ReadingContext<'_>) {
+        let ReadingContext { resource, at, settings } = context;
         let named = resource.attributes.get("k8s.container.name").map_or("", String::as_str);
         let name = if reading.whole_pod { "" } else { named };
         let is_main = !reading.whole_pod && (self.main.is_empty() || self.main == name);
@@ -159,13 +159,13 @@ impl ServiceState {
             }
             Measure::Restarts => {
                 let reason = reason_of(point, resource, "k8s.container.status.last_terminated_reason");
-                self.observe_restarts(taking, name, reading.value, reason);
+                self.observe_restarts(context, name, reading.value, reason);
             }
             Measure::Ready => {
                 let looping = reason_of(point, resource, "k8s.container.status.waiting_reason") == Some("CrashLoopBackOff");
                 container.looping.set(at, f64::from(u8::from(looping)));
             }
-            Measure::CpuTime => self.observe_start(taking, name, point),
+            Measure::CpuTime => self.observe_start(context, name, point),
             measure => {
                 if let Some(latest) = container.gauge(measure) {
                     latest.set(at, reading.value);
@@ -192,8 +192,8 @@ impl ServiceState {
     }
 
     /// Records restarts. Only an increase counts, because the gauge contains their number since the pod was created and not their times.
-    fn observe_restarts(&mut self, taking: Taking<'_>, name: &str, value: f64, reason: Option<&str>) {
-        let Taking { resource, at, settings } = taking;
+    fn observe_restarts(&mut self, context: ReadingContext<'_>, name: &str, value: f64, reason: Option<&str>) {
+        let ReadingContext { resource, at, settings } = context;
         let Some(container) = self.pod(resource, at).and_then(|pod| pod.container(name)) else { return };
         let before = container.restarts.value();
         if !container.restarts.set(at, value) {
@@ -204,49 +204,49 @@ impl ServiceState {
             return;
         }
         let was_full = container.restart(at);
-        let (is_looping, hold_ms) = (container.is_looping(at), container.restarts.cadence().patience_ms(settings.event_hold_ms));
+        let (is_looping, hold_ms) = (container.is_looping(at), container.restarts.cadence().timeout_ms(settings.event_hold_ms));
         // Requests that the container had not reported are lost, possibly including the one that made it crash.
         self.requests.begin(at);
         let count = rose.min(1_000.0).round() as u64;
-        let mut happen = |symptom, series: &str| {
-            self.happen(symptom, killed(symptom, name), Event { at, count, pod: resource.pod.clone(), series, hold_ms });
+        let mut record_event = |symptom, series: &str| {
+            self.record_event(symptom, killed(symptom, name), Event { at, count, pod: resource.pod.clone(), series, hold_ms });
         };
         // By default, collectors do not report the reason. Then the last memory readings decide.
         if reason == Some("OOMKilled") || (reason.is_none() && was_full) {
-            happen(Symptom::OomKilled, "k8s.container.restarts (OOMKilled)");
+            record_event(Symptom::OomKilled, "k8s.container.restarts (OOMKilled)");
         }
         if reason.is_none() && is_looping {
-            happen(Symptom::CrashLoop, "k8s.container.restarts");
+            record_event(Symptom::CrashLoop, "k8s.container.restarts");
         }
-        happen(Symptom::Restarts, "k8s.container.restarts");
+        record_event(Symptom::Restarts, "k8s.container.restarts");
     }
 
     /// Detects a restart when a container's CPU time starts anew. It counts only if the container's restarts are not reported.
-    fn observe_start(&mut self, taking: Taking<'_>, name: &str, point: &MetricPoint) {
-        let Some(begun) = crate::counter::begun(taking.at, &point.value) else { return };
-        let Some(container) = self.pod(taking.resource, taking.at).and_then(|pod| pod.container(name)) else { return };
+    fn observe_start(&mut self, context: ReadingContext<'_>, name: &str, point: &MetricPoint) {
+        let Some(begun) = crate::counter::start_time(context.at, &point.value) else { return };
+        let Some(container) = self.pod(context.resource, context.at).and_then(|pod| pod.container(name)) else { return };
         let started_again = container.started.replace(begun).is_some_and(|before| begun > before);
         if !started_again || name.is_empty() || container.restarts.last().is_some() {
             return;
         }
-        let (was_full, hold_ms) = (container.restart(begun), container.memory.cadence().patience_ms(taking.settings.event_hold_ms));
-        self.requests.begin(taking.at);
+        let (was_full, hold_ms) = (container.restart(begun), container.memory.cadence().timeout_ms(context.settings.event_hold_ms));
+        self.requests.begin(context.at);
         let symptoms = [Some(Symptom::Restarts), was_full.then_some(Symptom::OomKilled)];
         for symptom in symptoms.into_iter().flatten() {
-            let pod = taking.resource.pod.clone();
-            let event = Event { at: taking.at, count: 1, pod, series: "start of container.cpu.time", hold_ms };
-            self.happen(symptom, killed(symptom, name), event);
+            let pod = context.resource.pod.clone();
+            let event = Event { at: context.at, count: 1, pod, series: "start of container.cpu.time", hold_ms };
+            self.record_event(symptom, killed(symptom, name), event);
         }
     }
 
-    fn happen(&mut self, symptom: Symptom, object: Option<String>, event: Event<'_>) {
+    fn record_event(&mut self, symptom: Symptom, object: Option<String>, event: Event<'_>) {
         let Event { at, count, pod, series, hold_ms } = event;
         let key = (symptom, object);
-        if !self.happened.contains_key(&key) && self.happened.len() >= OBJECTS_MAX {
+        if !self.recent_events.contains_key(&key) && self.recent_events.len() >= OBJECTS_MAX {
             self.left_out += 1;
             return;
         }
-        let entry = self.happened.entry(key).or_insert_with(|| Happened {
+        let entry = self.recent_events.entry(key).or_insert_with(|| RecentEvent {
             first: at,
             last: at,
             count: 0,
@@ -271,13 +271,13 @@ impl ServiceState {
         let pod = || attribute(log, "k8s.pod.name").map(str::to_owned).or_else(|| resource.pod.clone());
         let event = |series| Event { at: log.at, count: 1, pod: pod(), series, hold_ms: settings.event_hold_ms };
         match reason {
-            "OOMKilling" => self.happen(Symptom::OomKilled, None, event("event OOMKilling")),
-            "FailedScheduling" => self.happen(Symptom::FailedScheduling, None, event("event FailedScheduling")),
+            "OOMKilling" => self.record_event(Symptom::OomKilled, None, event("event OOMKilling")),
+            "FailedScheduling" => self.record_event(Symptom::FailedScheduling, None, event("event FailedScheduling")),
             // The same reason is used for images that cannot be pulled, which is not a crash.
-            "BackOff" if log.body.contains("restarting failed") => self.happen(Symptom::CrashLoop, None, event("event BackOff")),
+            "BackOff" if log.body.contains("restarting failed") => self.record_event(Symptom::CrashLoop, None, event("event BackOff")),
             reason => {
                 self.observe_scaled_set(log, reason, changes);
-                changes.observe_event(log, &self.id, reason, self.arrival.ours(log.at));
+                changes.observe_event(log, &self.id, reason, self.arrival.local_time(log.at));
             }
         }
     }

@@ -3,7 +3,7 @@
 use super::container::Container;
 use super::latest::{Latest, Share};
 use crate::cadence::Cadence;
-use crate::idleness::Stretch;
+use crate::idleness::ReportRun;
 use crate::processes::Processes;
 use picket_core::signal::Resource;
 use picket_core::time::Timestamp;
@@ -22,7 +22,7 @@ pub(super) struct Rate {
 
 /// One counter of calls.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Counted {
+pub(super) struct CallCounter {
     pub processes: Processes,
     /// True when it counts requests served.
     pub served: bool,
@@ -42,12 +42,12 @@ pub(super) struct Pod {
     pub containers: BTreeMap<String, Container>,
     pub pools: BTreeMap<String, Pool>,
     pub rate: BTreeMap<String, Rate>,
-    pub counters: BTreeMap<String, Counted>,
-    /// Per metric and process: how often its counters report, when they last did, and the time before that.
+    pub counters: BTreeMap<String, CallCounter>,
+    /// Per metric and process: the reporting interval and the times of the last two reports.
     pub reported: BTreeMap<String, (Cadence, Timestamp, Option<Timestamp>)>,
 }
 
-/// What sets the senders of a service apart: the pod, else the process, else the host.
+/// Identifies a sender within a service by its pod, or else its process, or else its host.
 pub(super) fn sender(resource: &Resource) -> &str {
     let attribute = |key: &str| resource.attributes.get(key).map(String::as_str);
     resource.pod.as_deref().or_else(|| attribute("service.instance.id")).or_else(|| attribute("host.name")).unwrap_or("")
@@ -63,7 +63,7 @@ impl Pod {
         part(&mut self.pools, name)
     }
 
-    /// A share of each container that has one; of the whole pod only where no container has.
+    /// Returns the share of each container, or that of the whole pod if no container has one.
     pub(super) fn shares(&self, of: impl Fn(&Container) -> Option<Share>) -> impl Iterator<Item = (&str, Share)> {
         let all: Vec<_> = self.containers.iter().filter_map(|(name, container)| Some((name.as_str(), of(container)?))).collect();
         let named = all.iter().any(|(name, _)| !name.is_empty());
@@ -78,9 +78,9 @@ impl Pod {
         self.pools.values().filter_map(|pool| Share::of(&pool.used, pool.limit.value(), now, stale_ms)).reduce(Share::highest)
     }
 
-    /// What all of its counters of requests have reported; `None` when it has none.
-    pub(super) fn requests_reported(&self) -> Option<Stretch> {
-        self.counters.values().filter(|c| c.served).filter_map(|c| c.processes.reports()).reduce(Stretch::common)
+    /// Returns the time that all of the pod's request counters cover, or `None` if it has none.
+    pub(super) fn requests_reported(&self) -> Option<ReportRun> {
+        self.counters.values().filter(|c| c.served).filter_map(|c| c.processes.reports()).reduce(ReportRun::common)
     }
 }
 

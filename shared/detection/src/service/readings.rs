@@ -20,7 +20,7 @@ const SAMPLED_MS: i64 = 60_000;
 /// A container counts as measured if its usage was reported within this time, in ms, however rarely its collector reports.
 const READ_WITHIN_MS: i64 = 300_000;
 /// If a container restarted within this time, in ms, the service's trouble is attributed to it.
-const TROUBLED_MS: i64 = 600_000;
+const RECENT_RESTART_MS: i64 = 600_000;
 
 impl ServiceState {
     /// Returns the name of the main container: the one that restarted last, because a remedy is meant for it, or else the one that uses the
@@ -28,7 +28,7 @@ impl ServiceState {
     pub(super) fn main_container(&self) -> String {
         let all = || self.pods.values().flat_map(|pod| &pod.containers).filter(|(name, _)| !name.is_empty());
         let order =
-            |c: &Container| (c.restarted_at().filter(|at| self.last_seen.since_ms(*at) <= TROUBLED_MS), c.memory.value().unwrap_or(0.0));
+            |c: &Container| (c.restarted_at().filter(|at| self.last_seen.since_ms(*at) <= RECENT_RESTART_MS), c.memory.value().unwrap_or(0.0));
         let main = all().max_by(|(_, a), (_, b)| {
             let ((a_ended, a_bytes), (b_ended, b_bytes)) = (order(a), order(b));
             a_ended.cmp(&b_ended).then(a_bytes.total_cmp(&b_bytes))
@@ -46,14 +46,14 @@ impl ServiceState {
     }
 
     pub fn readings(&self, now: Timestamp, settings: &DetectionSettings, revision: Option<(i64, i64)>) -> Readings {
-        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.stamped(now));
+        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
         let long = self.long.summary().unwrap_or_default();
         let main = self.main.clone();
         let limit = self.newest(|c| c.memory_limit);
         let memory = self.series_named(SeriesKey::Memory(&main)).or_else(|| self.series_named(SeriesKey::Memory("")));
         let highest_fraction = memory.and_then(|s| s.history().iter().map(|(_, v)| *v).reduce(f64::max)).zip(limit).map(|(f, l)| f * l);
         let volumes = self.volumes.iter().filter_map(|(claim, v)| {
-            let growth = forecast::sure_fall(&v.available, 0.0).map_or(0.0, |f| f.per_s);
+            let growth = forecast::significant_fall(&v.available, 0.0).map_or(0.0, |f| f.per_s);
             Some((claim.clone(), v.capacity.value()?, v.available.back()?.1, growth))
         });
         Readings {
@@ -95,7 +95,7 @@ impl ServiceState {
     pub fn requests_reported(&self) -> Option<(Timestamp, i64)> {
         let series = self.series_named(SeriesKey::Latency)?;
         let least_ms = if self.served.is_counted() { 0 } else { SAMPLED_MS };
-        series.latest().map(|(at, _)| (self.arrival.seen(at), series.every_ms().max(least_ms)))
+        series.latest().map(|(at, _)| (self.arrival.measured_at(at), series.every_ms().max(least_ms)))
     }
 
     /// Returns the share of failed requests relative to its recent peak. For a service that reports rarely, this is `None` while reports are
@@ -104,15 +104,15 @@ impl ServiceState {
         match self.requests_reported() {
             Some((_, every_ms)) if every_ms > settings.interval_ms * 3 / 2 => {
                 let calls = if self.served.is_counted() { &self.served } else { &self.traced.served };
-                calls.failing_still(now, every_ms)
+                calls.errors_relative_to_peak(now, every_ms)
             }
             _ => self.of_peak(SeriesKey::Errors, now, settings),
         }
     }
 
     /// Returns true if the absence of anomalies in the service's own requests can be trusted. A service that does not report may be down.
-    pub fn vouches(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        self.series_named(SeriesKey::Latency).is_some_and(|series| series.vouches(now, settings))
+    pub fn is_monitored(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
+        self.series_named(SeriesKey::Latency).is_some_and(|series| series.is_monitored(now, settings))
     }
 
     /// Returns the latest value as a share of the peak of the last minute, or of the last six reports if these take longer. A single report
@@ -130,7 +130,7 @@ impl ServiceState {
     }
 
     fn pools_full(&self, now: Timestamp, settings: &DetectionSettings) -> Option<(u32, u32, Option<String>)> {
-        let stamped = self.arrival.stamped(now);
+        let stamped = self.arrival.sender_time(now);
         let pools = || self.live_pods(settings).filter_map(|p| Some((p, p.pool_share(stamped, settings.stale_ms())?.value)));
         let full: Vec<&Pod> = pools().filter(|(_, used)| *used > POOL_FULL).map(|(pod, _)| pod).collect();
         let node = full.first().and_then(|pod| pod.node.clone()).filter(|node| full.iter().all(|pod| pod.node.as_ref() == Some(node)));

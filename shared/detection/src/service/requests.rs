@@ -1,4 +1,4 @@
-//! Takes calls in: those that metrics count, and those that spans tell of where no metric does.
+//! Records calls from metrics, or from spans if no metric counts them.
 
 use super::calls::Calls;
 use super::pod::{Rate, sender};
@@ -9,28 +9,27 @@ use picket_core::signal::{MetricPoint, Resource, Span, SpanKind};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Metrics that count calls appear with the first of them: as long a service is known without, it has none.
+/// Call metrics appear with the first call. A service that sends only spans for this long is assumed to have none.
 const WITHOUT_METRICS_MS: i64 = 60_000;
-/// Siblings of a new counter: those that reported this long ago at least, however often they report.
+/// Minimum time for which the previous report of sibling counters can serve as the start of a new counter.
 const SIBLING_MS: i64 = 30_000;
 
-/// Calls that spans tell of.
+/// Calls derived from spans.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Traced {
+pub(super) struct TracedCalls {
     since: Option<Timestamp>,
     pub served: Calls,
     pub sent: BTreeMap<String, Calls>,
 }
 
-impl Traced {
-    /// True once it is sure that no metrics come.
+impl TracedCalls {
+    /// Returns true once the wait for metrics is over.
     pub(super) fn counts(&self, now: Timestamp) -> bool {
         self.since.is_some_and(|since| now.since_ms(since) >= WITHOUT_METRICS_MS)
     }
 }
 
 impl ServiceState {
-    /// Takes a counter of calls.
     pub(super) fn observe_calls(
         &mut self,
         point: &MetricPoint,
@@ -49,7 +48,7 @@ impl ServiceState {
             }
         };
         let counters: usize = self.pods.values().map(|pod| pod.counters.len()).sum();
-        // What is left out for want of room may have been requests.
+        // A dropped point may have contained requests, so reset the idle time.
         let Some(pod) = self.pod(resource, at) else {
             if is_served {
                 self.requests.begin(at);
@@ -74,7 +73,7 @@ impl ServiceState {
         if at > *last {
             (*last, *before) = (at, Some(*last));
         }
-        let sibling = before.filter(|before| at.since_ms(*before) <= cadence.patience_ms(SIBLING_MS));
+        let sibling = before.filter(|before| at.since_ms(*before) <= cadence.timeout_ms(SIBLING_MS));
         let every_ms = cadence.every_ms();
         let counter = pod.counters.entry(key.clone()).or_default();
         counter.served = is_served;
@@ -82,11 +81,11 @@ impl ServiceState {
         if let Some(step) = step.as_ref().filter(|_| is_served) {
             let rate = Rate { at, per_s: step.count / (step.dt_ms as f64 / 1_000.0), every_ms: step.dt_ms };
             pod.rate.insert(key, rate);
-            self.rate_news = Some(self.rate_news.map_or(step.dt_ms, |every_ms| every_ms.min(step.dt_ms)));
+            self.pending_rate_interval_ms = Some(self.pending_rate_interval_ms.map_or(step.dt_ms, |every_ms| every_ms.min(step.dt_ms)));
         }
         if is_served {
             self.requests_every_ms = Some(every_ms).filter(|every_ms| *every_ms > 0).or(self.requests_every_ms);
-            self.requests.take(growth, at);
+            self.requests.record(growth, at);
         }
         let Some(step) = step else { return };
         let to = match calls.peer.and_then(measure::Peer::callee) {
@@ -110,7 +109,7 @@ impl ServiceState {
         self.sent.get_mut(peer)
     }
 
-    /// Takes a span: a request that metrics may not count, as those of gRPC and queues. Spans are samples: no pause is learned from them.
+    /// Records a span. It may show a request that metrics do not count, as with gRPC and queues. No pause is recorded, because spans are sampled.
     pub fn observe_span(&mut self, span: &Span) {
         if matches!(span.kind, SpanKind::Server | SpanKind::Consumer) {
             self.requests.begin(span.end);
@@ -131,15 +130,15 @@ impl ServiceState {
         calls.add_one(span.end, ms, failed);
     }
 
-    /// Requests per second over all pods: of each its last word, unless it has fallen silent.
+    /// Returns the sum of the latest request rates of all pods that still report, per second.
     pub(super) fn request_rate(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
-        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.stamped(now));
+        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
         let is_fresh = |rate: &&Rate| stamped.since_ms(rate.at) <= stale_ms.max(rate.every_ms * 5 / 2);
         self.live_pods(settings).flat_map(|pod| pod.rate.values()).filter(is_fresh).map(|rate| rate.per_s).reduce(|a, b| a + b)
     }
 }
 
-/// Sets the counters of a pod apart: metric, attributes and the process that counts.
+/// Identifies a counter within a pod by metric, attributes and process.
 fn key(point: &MetricPoint, resource: &Resource) -> String {
     let process = resource.attributes.get("service.instance.id").filter(|id| *id != sender(resource));
     std::iter::once(point.name.as_str())

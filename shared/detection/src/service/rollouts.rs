@@ -8,7 +8,7 @@ use picket_core::signal::{LogRecord, Resource};
 use picket_core::time::Timestamp;
 
 /// Time in ms within which all pods of a service report, unless 2.5 of its reporting intervals are longer.
-const ALL_HEARD_MS: i64 = 60_000;
+const REPORT_TIMEOUT_MS: i64 = 60_000;
 /// Start of the Kubernetes event message for a `ReplicaSet` that gets pods.
 const SCALED_UP: &str = "Scaled up replica set ";
 
@@ -16,7 +16,7 @@ impl ServiceState {
     /// Records the time of a report. A pod with a new version or a new template counts as a rollout.
     pub fn observe_resource(&mut self, resource: &Resource, at: Timestamp, is_metric: bool, changes: &mut ChangeLog) {
         self.last_seen = self.last_seen.max(at);
-        self.arrival.see(is_metric, at);
+        self.arrival.record(is_metric, at);
         if is_metric {
             self.cadence.report(at);
         }
@@ -27,7 +27,7 @@ impl ServiceState {
             && !self.pods.contains_key(pod)
             && let Some(before) = self.version.replace(version.clone())
         {
-            changes.push(&self.id, ChangeKind::Deployment, self.arrival.ours(at), format!("version {before} became {version}"));
+            changes.push(&self.id, ChangeKind::Deployment, self.arrival.local_time(at), format!("version {before} became {version}"));
         }
         if let Some(template) = template_of(resource) {
             self.observe_template(template, at, changes);
@@ -47,21 +47,21 @@ impl ServiceState {
     }
 
     fn observe_template(&mut self, template: &str, at: Timestamp, changes: &mut ChangeLog) {
-        let heard_ms = self.cadence.patience_ms(ALL_HEARD_MS);
-        if let Some(heard) = self.templates.get_mut(template)
-            && at.since_ms(*heard) <= heard_ms
+        let timeout_ms = self.cadence.timeout_ms(REPORT_TIMEOUT_MS);
+        if let Some(last_report) = self.templates.get_mut(template)
+            && at.since_ms(*last_report) <= timeout_ms
         {
-            *heard = at.max(*heard);
+            *last_report = at.max(*last_report);
             return;
         }
         let is_first = self.templates.is_empty();
         // Of the templates that fell silent, only the newest is kept. If its pods return after an outage, that is not a rollout.
         let newest = self.templates.values().max().copied();
-        self.templates.retain(|_, heard| Some(*heard) == newest || at.since_ms(*heard) <= heard_ms);
+        self.templates.retain(|_, last_report| Some(*last_report) == newest || at.since_ms(*last_report) <= timeout_ms);
         let is_back = self.templates.insert(template.to_owned(), at).is_some();
-        let is_known = self.known_since.is_some_and(|since| at.since_ms(since) > heard_ms);
+        let is_known = self.known_since.is_some_and(|since| at.since_ms(since) > timeout_ms);
         if is_known && !is_first && !is_back {
-            changes.push_rollout(&self.id, self.arrival.ours(at), template);
+            changes.push_rollout(&self.id, self.arrival.local_time(at), template);
         }
     }
 }

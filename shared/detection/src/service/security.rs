@@ -1,7 +1,7 @@
-//! Findings of runtime security sensors, held for a while as events are.
+//! Tracks the findings of runtime security sensors. They are retained for as long as events.
 
-use super::controllers::{Conduct, conduct};
-use super::{Found, OBJECTS_MAX, ServiceState};
+use super::controllers::{Classification, classify};
+use super::{Detection, OBJECTS_MAX, ServiceState};
 use crate::settings::DetectionSettings;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -9,9 +9,9 @@ use picket_core::signal::SecurityEvent;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Characters kept of a rule's name.
+/// Maximum length of a rule name, in characters.
 const RULE_MAX: usize = 200;
-/// How Falco tags what an intruder does. Looking around is not among it: half of all programs do that.
+/// Falco tags that indicate an intrusion. Discovery is excluded because many normal programs trigger it.
 const INTRUSION: [&str; 10] = [
     "mitre_initial_access",
     "mitre_execution",
@@ -25,7 +25,7 @@ const INTRUSION: [&str; 10] = [
     "mitre_impact",
 ];
 
-/// What sensors found on one service, by rule.
+/// The findings of one service, by rule.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings(BTreeMap<String, Finding>);
 
@@ -38,9 +38,9 @@ struct Finding {
     level: Level,
 }
 
-/// How grave an event is; `None` for what is no finding.
+/// Returns the severity of an event, or `None` if it should be ignored.
 fn level(event: &SecurityEvent) -> Option<Level> {
-    // The sensor speaks of itself: of events that it had to drop, mostly.
+    // These events describe Falco itself, mostly dropped events.
     if event.rule.starts_with("Falco internal") {
         return None;
     }
@@ -50,13 +50,13 @@ fn level(event: &SecurityEvent) -> Option<Level> {
     if level == Level::Info && !(is_notice && is_intrusion()) {
         return None;
     }
-    match conduct(event) {
-        Conduct::Unknown => Some(level),
-        Conduct::Business if level <= Level::Warning => None,
-        // A person should look; cutting it off may harm the whole cluster.
-        Conduct::Business => Some(Level::Warning),
-        Conduct::Unusual if level < Level::Critical => Some(level.min(Level::Warning)),
-        Conduct::Unusual => Some(level),
+    match classify(event) {
+        Classification::Unknown => Some(level),
+        Classification::Expected if level <= Level::Warning => None,
+        // Leave this to an operator, because isolating the controller may harm the whole cluster.
+        Classification::Expected => Some(Level::Warning),
+        Classification::Unusual if level < Level::Critical => Some(level.min(Level::Warning)),
+        Classification::Unusual => Some(level),
     }
 }
 
@@ -79,19 +79,19 @@ impl ServiceState {
         finding.first = finding.first.min(at);
     }
 
-    /// What was found lately, by our clock.
-    pub(super) fn security(&mut self, now: Timestamp, settings: &DetectionSettings) -> Vec<Found> {
+    /// Returns the recent findings in local time.
+    pub(super) fn security(&mut self, now: Timestamp, settings: &DetectionSettings) -> Vec<Detection> {
         let arrival = &self.arrival;
-        self.findings.0.retain(|_, f| arrival.seen(now).since_ms(arrival.ours(f.last)) <= settings.event_hold_ms);
+        self.findings.0.retain(|_, f| arrival.measured_at(now).since_ms(arrival.local_time(f.last)) <= settings.event_hold_ms);
         let findings = self.findings.0.iter().map(|(rule, finding)| {
             let mut one =
-                self.found(Symptom::SecurityFinding, DetectorKind::Direct, "security event", finding.level.score(), Direction::Up);
+                self.detection(Symptom::SecurityFinding, DetectorKind::Direct, "security event", finding.level.score(), Direction::Up);
             one.anomaly = Anomaly {
                 pod: finding.pod.clone().filter(|pod| !pod.is_empty()),
                 value: finding.count as f64,
                 object: Some(rule.clone()),
-                onset: arrival.ours(finding.first),
-                last_seen: arrival.ours(finding.last),
+                onset: arrival.local_time(finding.first),
+                last_seen: arrival.local_time(finding.last),
                 ..one.anomaly
             };
             one

@@ -1,11 +1,11 @@
-//! Closes a service's window: from what was counted to values, from values to confirmed anomalies.
+//! Closes a service's window: computes the values of its series and reports confirmed anomalies.
 
 use super::calls::{Calls, Sample};
 use super::latest::Share;
-use super::{Found, POD_FORGOTTEN_MS, Records, SeriesKey, ServiceState};
+use super::{Detection, POD_EXPIRY_MS, NoveltyRecords, SeriesKey, ServiceState};
 use crate::cadence::is_due;
 use crate::joint::Features;
-use crate::series::{Figure, Series};
+use crate::series::{SeriesKind, Series};
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
@@ -25,16 +25,16 @@ impl<'a> SeriesKey<'a> {
         }
     }
 
-    const fn meaning(self) -> (Figure, Symptom, Option<Symptom>) {
+    const fn meaning(self) -> (SeriesKind, Symptom, Option<Symptom>) {
         match self {
-            Self::Latency => (Figure::LatencyMs, Symptom::LatencyHigh, None),
-            Self::Errors => (Figure::ErrorRatio, Symptom::ErrorRateHigh, None),
-            Self::Rate => (Figure::RequestRate, Symptom::TrafficHigh, Some(Symptom::TrafficLow)),
-            Self::Cpu(_) => (Figure::CpuFraction, Symptom::CpuHigh, Some(Symptom::CpuLow)),
-            Self::Memory(_) => (Figure::MemoryFraction, Symptom::MemoryHigh, None),
-            Self::ErrorLogs => (Figure::ErrorLogs, Symptom::ErrorLogsHigh, None),
-            Self::PeerLatency(_) => (Figure::LatencyMs, Symptom::DependencyLatencyHigh, None),
-            Self::PeerErrors(_) => (Figure::ErrorRatio, Symptom::DependencyErrorsHigh, None),
+            Self::Latency => (SeriesKind::LatencyMs, Symptom::LatencyHigh, None),
+            Self::Errors => (SeriesKind::ErrorRatio, Symptom::ErrorRateHigh, None),
+            Self::Rate => (SeriesKind::RequestRate, Symptom::TrafficHigh, Some(Symptom::TrafficLow)),
+            Self::Cpu(_) => (SeriesKind::CpuFraction, Symptom::CpuHigh, Some(Symptom::CpuLow)),
+            Self::Memory(_) => (SeriesKind::MemoryFraction, Symptom::MemoryHigh, None),
+            Self::ErrorLogs => (SeriesKind::ErrorLogs, Symptom::ErrorLogsHigh, None),
+            Self::PeerLatency(_) => (SeriesKind::LatencyMs, Symptom::DependencyLatencyHigh, None),
+            Self::PeerErrors(_) => (SeriesKind::ErrorRatio, Symptom::DependencyErrorsHigh, None),
         }
     }
 
@@ -50,23 +50,22 @@ fn of_container(series: &str, container: &str) -> String {
     if container.is_empty() { series.to_owned() } else { format!("{series}, {container}") }
 }
 
-/// Shares of a service's containers, by name: of each container its highest, their mean, and how often they come.
+/// By container name: the highest share across pods, the mean share, and the timing of the readings.
 type Shares = BTreeMap<String, (f64, f64, Share)>;
 
 impl ServiceState {
-    /// Closes the window of what came until `now` and returns what is breaching. Windows are counted by when reports come; what is said of
-    /// them is by when it was so.
-    pub fn close(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut Records) -> Vec<Found> {
-        let stamped = self.arrival.stamped(now);
-        let alive = stamped.since_ms(self.last_seen) <= self.cadence.patience_ms(settings.stale_ms());
-        self.pods.retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_FORGOTTEN_MS);
+    /// Closes the window at `now` and returns the active anomalies. Reports are assigned to windows by arrival time, but anomalies carry the time of measurement.
+    pub fn close(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut NoveltyRecords) -> Vec<Detection> {
+        let stamped = self.arrival.sender_time(now);
+        let alive = stamped.since_ms(self.last_seen) <= self.cadence.timeout_ms(settings.stale_ms());
+        self.pods.retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_EXPIRY_MS);
         self.main = self.main_container();
         let mut features: Features = [0.0; 7];
         self.close_calls(now, settings, &mut features);
         self.close_containers(now, settings, &mut features);
         let logs = std::mem::take(&mut self.error_logs) as f64;
-        // Between the reports of a slow sender there is nothing that could be unusual together.
-        let has_news = alive && features != [0.0; 7];
+        // Between the reports of a slow sender, there are no features to score.
+        let has_features = alive && features != [0.0; 7];
         if alive {
             self.feed(now, SeriesKey::ErrorLogs, logs, 1.0, settings);
             features[5] = logs.ln_1p() as f32;
@@ -79,10 +78,10 @@ impl ServiceState {
         let mut events = self.events(now);
         events.extend(self.security(now, settings));
         let quiet = found.is_empty() && events.is_empty() && !self.series.values().any(Series::is_suspect);
-        if has_news && let Some(unusual) = self.joint.observe(now, features, quiet, settings) {
-            // Its scale is not deviations: it is kept below every baseline's threshold.
+        if has_features && let Some(unusual) = self.joint.observe(now, features, quiet, settings) {
+            // This score is not in standard deviations. Scale it to stay below the baselines' threshold.
             let score = 3.0 * f64::from(unusual.score);
-            found.push(self.found(Symptom::JointlyUnusual, DetectorKind::IsolationForest, "features taken together", score, Direction::Up));
+            found.push(self.detection(Symptom::JointlyUnusual, DetectorKind::IsolationForest, "features taken together", score, Direction::Up));
             if let Some(last) = found.last_mut() {
                 let a = &mut last.anomaly;
                 (a.value, a.expected) = (f64::from(unusual.score), f64::from(unusual.threshold));
@@ -90,15 +89,15 @@ impl ServiceState {
             }
         }
         for one in &mut found {
-            one.anomaly.onset = self.was_so(one.anomaly.symptom, one.anomaly.onset);
-            one.anomaly.last_seen = self.was_so(one.anomaly.symptom, one.anomaly.last_seen);
+            one.anomaly.onset = self.measurement_time(one.anomaly.symptom, one.anomaly.onset);
+            one.anomaly.last_seen = self.measurement_time(one.anomaly.symptom, one.anomaly.last_seen);
         }
         found.extend(events);
         strongest(found)
     }
 
     fn close_calls(&mut self, now: Timestamp, settings: &DetectionSettings, features: &mut Features) {
-        // What metrics count, spans only repeat.
+        // Use spans only if no metric counts the same calls.
         let by_spans = self.traced.counts(now);
         let traced = self.traced.served.close(now).filter(|_| by_spans && !self.served.is_counted());
         if let Some(sample) = self.served.close(now).or(traced) {
@@ -118,22 +117,22 @@ impl ServiceState {
     }
 
     fn close_rate(&mut self, now: Timestamp, settings: &DetectionSettings, features: &mut Features) {
-        let Some(every_ms) = self.rate_news else { return };
+        let Some(every_ms) = self.pending_rate_interval_ms else { return };
         let series = self.series.get(&SeriesKey::Rate.name());
         if !is_due(series.and_then(Series::latest).map(|(at, _)| at), now, every_ms) {
             return;
         }
         let Some(rate) = self.request_rate(now, settings) else { return };
-        self.rate_news = None;
+        self.pending_rate_interval_ms = None;
         let interval_s = every_ms.max(settings.interval_ms) as f64 / 1_000.0;
         let usual = series.map_or(0.0, Series::usual);
-        // Sampling noise is that of the usual number: few requests now must not hide that there were many.
+        // Base the sampling noise on at least the usual count, so that a drop in traffic does not hide itself.
         self.feed(now, SeriesKey::Rate, rate, (rate * interval_s).max(usual * interval_s), settings);
         features[0] = (rate + 0.1).ln() as f32;
     }
 
     fn close_containers(&mut self, now: Timestamp, settings: &DetectionSettings, features: &mut Features) {
-        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.stamped(now));
+        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
         let cpu = self.shares(settings, |c| c.cpu_share(stamped, stale_ms));
         let memory = self.shares(settings, |c| c.memory_share(stamped, stale_ms));
         let is_one = memory.keys().chain(cpu.keys()).collect::<BTreeSet<_>>().len() <= 1;
@@ -165,12 +164,12 @@ impl ServiceState {
         summed.collect()
     }
 
-    /// Feeds a series of shares once per report; false when there is no new one.
+    /// Adds one point per report to a CPU or memory series. Returns false if there is no new report.
     fn feed_share(&mut self, now: Timestamp, key: SeriesKey<'_>, value: f64, share: Share, settings: &DetectionSettings) -> bool {
         let name = key.name();
-        let is_news = self.read.get(&name).is_none_or(|read| share.read > *read);
+        let is_new = self.read.get(&name).is_none_or(|read| share.read > *read);
         let last = self.series.get(&name).and_then(Series::latest).map(|(at, _)| at);
-        if !is_news || !is_due(last, now, share.every_ms) {
+        if !is_new || !is_due(last, now, share.every_ms) {
             return false;
         }
         self.feed(now, key, value, 1.0, settings);
@@ -180,9 +179,9 @@ impl ServiceState {
         true
     }
 
-    /// When what came then was so. Logs are counted as they come.
-    const fn was_so(&self, symptom: Symptom, came: Timestamp) -> Timestamp {
-        if matches!(symptom, Symptom::ErrorLogsHigh) { came } else { self.arrival.seen(came) }
+    /// Converts an arrival time to the time of measurement. Logs are counted on arrival and need no correction.
+    const fn measurement_time(&self, symptom: Symptom, came: Timestamp) -> Timestamp {
+        if matches!(symptom, Symptom::ErrorLogsHigh) { came } else { self.arrival.measured_at(came) }
     }
 
     fn feed_calls(&mut self, at: Timestamp, sample: &Sample, latency: SeriesKey<'_>, errors: SeriesKey<'_>, settings: &DetectionSettings) {
@@ -201,8 +200,8 @@ impl ServiceState {
                 self.left_out += 1;
                 return;
             }
-            let (figure, up, down) = key.meaning();
-            self.series.insert(name.clone(), Series::new(name.clone(), figure, up, down, key.peer(), settings));
+            let (kind, up, down) = key.meaning();
+            self.series.insert(name.clone(), Series::new(name.clone(), kind, up, down, key.peer(), settings));
         }
         if let Some(series) = self.series.get_mut(&name) {
             series.observe(at, value, samples, settings);
@@ -213,12 +212,12 @@ impl ServiceState {
         self.series.get(&key.name())
     }
 
-    fn confirmed(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Found> {
+    fn confirmed(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Detection> {
         let recent = |series: &&Series| series.is_recent(now, settings);
         let breaching = self.series.values().filter(recent).filter_map(|s| s.confirmed().map(|c| (s, c)));
         breaching
             .map(|(series, c)| {
-                let mut found = self.found(c.symptom, DetectorKind::Baseline, &series.name, c.score, c.direction);
+                let mut found = self.detection(c.symptom, DetectorKind::Baseline, &series.name, c.score, c.direction);
                 found.peer_name.clone_from(&series.peer);
                 let a = &mut found.anomaly;
                 let last_seen = if series.still_holds(now, settings) { now } else { c.last_seen };
@@ -228,7 +227,7 @@ impl ServiceState {
             .collect()
     }
 
-    pub(super) fn found(&self, symptom: Symptom, detector: DetectorKind, series: &str, score: f64, direction: Direction) -> Found {
+    pub(super) fn detection(&self, symptom: Symptom, detector: DetectorKind, series: &str, score: f64, direction: Direction) -> Detection {
         let anomaly = Anomaly {
             service: self.id.clone(),
             pod: None,
@@ -244,13 +243,13 @@ impl ServiceState {
             peer: None,
             object: None,
         };
-        Found { anomaly, peer_name: None }
+        Detection { anomaly, peer_name: None }
     }
 }
 
-/// Of several witnesses to one symptom of one thing the strongest speaks; the onset is the earliest.
-fn strongest(found: Vec<Found>) -> Vec<Found> {
-    let mut kept: Vec<Found> = Vec::with_capacity(found.len());
+/// Merges anomalies with the same symptom, peer and object, keeping the strongest detector and the earliest onset.
+fn strongest(found: Vec<Detection>) -> Vec<Detection> {
+    let mut kept: Vec<Detection> = Vec::with_capacity(found.len());
     for next in found {
         let same = kept.iter_mut().find(|k| {
             k.anomaly.symptom == next.anomaly.symptom && k.peer_name == next.peer_name && k.anomaly.object == next.anomaly.object
@@ -260,7 +259,7 @@ fn strongest(found: Vec<Found>) -> Vec<Found> {
             Some(known) => {
                 let onset = known.anomaly.onset.min(next.anomaly.onset);
                 let last_seen = known.anomaly.last_seen.max(next.anomaly.last_seen);
-                // A forecast says most, then a plain fact, then a deviation.
+                // A forecast outranks a direct observation, which outranks a deviation from the baseline.
                 if next.anomaly.detector > known.anomaly.detector {
                     *known = next;
                 }

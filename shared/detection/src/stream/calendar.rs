@@ -1,19 +1,18 @@
-//! What of a series the time of the day and the day of the week explain.
+//! Removes daily and weekly patterns from a series.
 //!
-//! A profile of 24 hours and one of 7 days hold mean deviations from the series' own mean. A slot teaches when it is over, so that a
-//! profile is always judged on times it has not seen; it is used only as far as it made the series more predictable.
+//! Two profiles, of 24 hours and of 7 days, hold the mean deviations from the series' mean. A slot is updated only after it ends, so a profile is always evaluated on unseen data. It is weighted by how much it improves the prediction.
 
 use super::scale::Scale;
 use picket_core::time::Timestamp;
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
-/// Least weight of the newest occurrence of an hour, and of a day of the week.
+/// Minimum weight of the newest occurrence of an hour or a weekday.
 const HOUR_WEIGHT: f64 = 0.1;
 const DAY_WEIGHT: f64 = 0.25;
-/// A profile that takes away a third of the mean deviation is believed fully.
-const BELIEF: f64 = 3.0;
-/// Below this a deviation is none: divisions stay finite.
+/// A profile that removes a third of the mean deviation gets full weight.
+const PROFILE_GAIN: f64 = 3.0;
+/// Prevents division by zero.
 const TINY: f64 = 1e-300;
 
 /// Means per slot of a cycle.
@@ -55,7 +54,7 @@ impl<const N: usize> Profile<N> {
         self.slots[at.0.div_euclid(self.length_ms).rem_euclid(N as i64) as usize]
     }
 
-    /// The line between the middles of the two slots around `at`.
+    /// Interpolates between the midpoints of the two slots around `at`.
     fn line(&self, at: Timestamp) -> f64 {
         let early = at.0.saturating_sub(self.length_ms / 2);
         let (slot, into) = (early.div_euclid(self.length_ms), early.rem_euclid(self.length_ms) as f64 / self.length_ms as f64);
@@ -70,12 +69,12 @@ pub(crate) struct Calendar {
     scale: Scale,
     hours: Profile<24>,
     days: Profile<7>,
-    /// Mean absolute deviation left by the mean alone, by the hours, by hours and days.
+    /// Mean absolute error when predicting with the mean alone, with hours, and with hours and days.
     left: [f64; 3],
 }
 
-fn belief(without: f64, with: f64) -> f64 {
-    ((1.0 - with / without.max(TINY)) * BELIEF).clamp(0.0, 1.0)
+fn profile_weight(without: f64, with: f64) -> f64 {
+    ((1.0 - with / without.max(TINY)) * PROFILE_GAIN).clamp(0.0, 1.0)
 }
 
 impl Calendar {
@@ -83,22 +82,22 @@ impl Calendar {
         Self { scale, hours: Profile::new(HOUR_MS, HOUR_WEIGHT), days: Profile::new(DAY_MS, DAY_WEIGHT), left: [0.0; 3] }
     }
 
-    /// Takes a value: its deviation from what is usual at this time, in the series' unit.
+    /// Records a value and returns its deviation from the expected value at this time, in the series' unit.
     pub fn residual(&mut self, at: Timestamp, value: f64) -> f64 {
         self.hours.turn(at);
         self.days.turn(at);
         let (hour, day) = (self.hours.line(at), self.days.step(at));
-        let hours = belief(self.left[0], self.left[1]);
-        let days = belief(self.left[0].min(self.left[1]), self.left[2]);
+        let hours = profile_weight(self.left[0], self.left[1]);
+        let days = profile_weight(self.left[0].min(self.left[1]), self.left[2]);
         let residual = value - self.scale.mean() - hours * hour - days * day;
 
-        let (taught, weight) = (self.scale.residual(value), self.scale.weight());
-        let base = if self.left[1] < self.left[0] { taught - hour } else { taught };
-        for (left, deviation) in self.left.iter_mut().zip([taught, taught - hour, base - day]) {
+        let (clipped, weight) = (self.scale.residual(value), self.scale.weight());
+        let base = if self.left[1] < self.left[0] { clipped - hour } else { clipped };
+        for (left, deviation) in self.left.iter_mut().zip([clipped, clipped - hour, base - day]) {
             *left += weight * (deviation.abs() - *left);
         }
-        self.hours.note(taught - days * day);
-        self.days.note(taught - hour);
+        self.hours.note(clipped - days * day);
+        self.days.note(clipped - hour);
         self.scale.learn(value);
         residual
     }
@@ -134,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn noise_teaches_no_season() {
+    fn learns_no_pattern_from_noise() {
         let noise = |ms: i64| f64::from(((ms / 900_000) as u32).wrapping_mul(2_654_435_761) >> 8);
         let mut plain = Scale::new(8.0, 20_000.0);
         let mut left = Vec::new();

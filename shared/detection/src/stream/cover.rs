@@ -1,17 +1,14 @@
-//! The places that a series has visited, as a bounded set of balls.
+//! Summarises the past points of a series as a bounded set of balls.
 //!
-//! A place outside every ball becomes the centre of a new one. When there are too many, the radius grows until the centres that are
-//! still apart fit: every place ever visited stays within a small multiple of the radius of a centre (Charikar, Chekuri, Feder and
-//! Motwani 1997). The distance to the nearest centre less the radius is then a lower bound, up to that multiple, of how far the
-//! newest place is from all earlier ones. Nothing is forgotten.
+//! A point outside every ball becomes the centre of a new one. If there are too many, the radius grows and nearby centres are merged. Every past point stays within a small multiple of the radius of some centre (Charikar, Chekuri, Feder and Motwani 1997). Up to that multiple, the distance to the nearest centre minus the radius is a lower bound on the distance to all past points. Points never expire.
 
 use super::scale::Scale;
 
 /// How much the radius grows at a time.
 const GROWTH: f64 = 1.25;
-/// Novelty is not told apart beyond this, in deviations; also what a change of a constant series amounts to.
+/// Maximum novelty, in deviations. A change of a constant series has this novelty.
 const NOVELTY_MAX: f64 = 1e6;
-/// Values closer than this share of their size are equal: the resolution of arithmetic, not of the series.
+/// Relative difference below which values are equal, to ignore rounding errors.
 const RESOLUTION: f64 = 1e-12;
 
 /// A cover of a `D`-dimensional space, each axis measured in its own deviations.
@@ -29,7 +26,7 @@ impl<const D: usize> Cover<D> {
         Self { axes: std::array::from_fn(|_| axis.clone()), centres: Vec::new(), centres_max: centres_max.max(2), radius }
     }
 
-    /// Visits a place. How far outside the cover it was, in deviations; 0 inside of it and for the first place.
+    /// Adds a point and returns its distance from the cover, in deviations. Returns 0 for the first point and for points inside the cover.
     pub fn visit(&mut self, place: [f64; D]) -> f64 {
         for (axis, value) in self.axes.iter_mut().zip(place) {
             axis.learn(value);
@@ -50,7 +47,7 @@ impl<const D: usize> Cover<D> {
         novelty
     }
 
-    /// One over each axis' deviation; of an axis without any, over the resolution.
+    /// Returns the reciprocal of each axis' deviation, or of the resolution if that is larger.
     fn units(&self, place: &[f64; D]) -> [f64; D] {
         std::array::from_fn(|d| {
             let resolution = RESOLUTION * place[d].abs().max(self.axes[d].mean().abs()) + f64::MIN_POSITIVE;
@@ -73,8 +70,7 @@ impl<const D: usize> Cover<D> {
         self.centres.truncate(self.centres_max);
     }
 
-    /// Bytes beside the cover itself.
-    pub const fn heap(&self) -> usize {
+    pub const fn heap_bytes(&self) -> usize {
         self.centres.capacity() * size_of::<[f64; D]>()
     }
 
@@ -102,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_new_once() {
+    fn point_is_novel_only_once() {
         let mut cover = cover(64);
         for i in 0..300 {
             cover.visit([f64::from(i % 7)]);
@@ -114,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn it_grows_coarser_instead_of_larger_and_forgets_nothing() {
+    fn full_cover_grows_radius() {
         let mut cover = cover(16);
         for i in 0..5_000_u32 {
             cover.visit([f64::from(i.wrapping_mul(2_654_435_761) >> 8)]);
@@ -128,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_constant_series_that_moves_is_new_and_its_rounding_is_not() {
+    fn detects_change_of_constant_but_not_rounding() {
         let mut cover = cover(64);
         for _ in 0..500 {
             assert!(cover.visit([1e9]) == 0.0);

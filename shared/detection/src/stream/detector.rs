@@ -1,4 +1,4 @@
-//! The ensemble: three views of one series, the largest novelty, the gate.
+//! Combines three views of a series and passes their largest novelty to the alert gate.
 
 use super::calendar::Calendar;
 use super::cover::Cover;
@@ -8,23 +8,21 @@ use super::scale::Scale;
 use super::sliding::SlidingMax;
 use picket_core::time::Timestamp;
 
-/// Beyond this many mean absolute deviations a value is as far away as can be: the levels have to find back from it.
-const REACH: f64 = 1e4;
-/// Of a series that has no deviation yet: what arithmetic bears.
+/// Values are clamped to this many mean absolute deviations, so that the levels can recover from an outlier.
+const DEVIATIONS_MAX: f64 = 1e4;
+/// Clamp that prevents overflow while a series has no deviation yet.
 const VALUE_MAX: f64 = 1e150;
 
-/// What one observation amounts to.
+/// The score of one observation.
 #[derive(Copy, Clone, Debug, Default, PartialEq)]
 pub struct StreamScore {
-    /// How far the series is where it never was, in its mean absolute deviations; not suppressed.
+    /// Distance from all earlier behaviour, in mean absolute deviations, before suppression.
     pub novelty: f64,
-    /// 0..1: 0 unless this is an alert; then 1/2, 2/3, 4/5, 8/9 and so on for a novelty of once, twice, four times, eight times the
-    /// bar and so on. Finer than that, more novelty does not mean more likely trouble.
+    /// 0 unless this is an alert. Alerts score 1/2, 2/3, 4/5, 8/9, … for a novelty of 1, 2, 4, 8, … times the threshold. Finer steps would not predict faults better.
     pub score: f64,
 }
 
 impl StreamScore {
-    /// True when somebody should be told.
     #[must_use]
     pub const fn is_alert(&self) -> bool {
         self.score > 0.0
@@ -59,7 +57,7 @@ struct Levels {
 #[derive(Clone, Debug)]
 struct Envelope {
     highest: SlidingMax,
-    /// The largest of the negated values is the smallest, negated.
+    /// Tracks the minimum as the maximum of the negated values.
     lowest: SlidingMax,
     weight: f64,
     visited: Cover<2>,
@@ -76,7 +74,7 @@ struct Seasonal {
 struct Members {
     scale: Scale,
     levels: Levels,
-    /// What a profile leaves out costs a pointer.
+    /// Boxed, so that a disabled member costs only a pointer.
     envelope: Option<Box<Envelope>>,
     seasonal: Option<Box<Seasonal>>,
 }
@@ -90,7 +88,7 @@ impl Members {
                 highest: SlidingMax::new(profile.envelope.min(WINDOW_MAX)),
                 lowest: SlidingMax::new(profile.envelope.min(WINDOW_MAX)),
                 weight: profile.envelope_weight,
-                // What counts less is told apart less finely.
+                // A lower weight needs less resolution.
                 visited: Cover::new(&scale, profile.centres, profile.radius / profile.envelope_weight),
             })
         });
@@ -107,7 +105,7 @@ impl Members {
 
     fn novelty(&mut self, at: Timestamp, value: f64) -> f64 {
         self.scale.learn(value);
-        let (mean, reach) = (self.scale.mean(), REACH * self.scale.deviation());
+        let (mean, reach) = (self.scale.mean(), DEVIATIONS_MAX * self.scale.deviation());
         let value = if reach > 0.0 { value.clamp(mean - reach, mean + reach) } else { value };
         let place = [self.levels.fast.learn(value), self.levels.slow.learn(value)];
         let mut novelty = self.levels.visited.visit(place);
@@ -123,7 +121,7 @@ impl Members {
     }
 }
 
-/// The score of an alert whose novelty is so many times the bar.
+/// Returns the score of an alert whose novelty is `times` the threshold.
 fn graded(times: f64) -> f64 {
     let step = times.max(1.0).log2().floor().exp2();
     step / (1.0 + step)
@@ -141,13 +139,12 @@ pub struct StreamDetector {
 }
 
 impl StreamDetector {
-    /// A detector that has seen nothing.
     #[must_use]
     pub fn new(profile: &StreamProfile) -> Self {
         Self { members: Members::new(profile), gate: AlertGate::new(profile), warm_up: profile.warm_up, seen: 0, origin: None }
     }
 
-    /// Takes an observation. `at` says the hour and the day only; a value that is no finite number is passed over with a score of 0.
+    /// Scores an observation. `at` is used only for the hour and the weekday. A non-finite value is ignored and scores 0.
     pub fn observe(&mut self, at: Timestamp, value: f64) -> StreamScore {
         if !value.is_finite() {
             return StreamScore::default();
@@ -162,7 +159,7 @@ impl StreamDetector {
         StreamScore { novelty, score }
     }
 
-    /// What is usual: the winsorised mean. `None` before the first observation.
+    /// Returns the winsorised mean, or `None` before the first observation.
     #[must_use]
     pub fn mean(&self) -> Option<f64> {
         self.origin.map(|origin| origin + self.members.scale.mean())
@@ -172,8 +169,8 @@ impl StreamDetector {
     #[must_use]
     pub fn bytes(&self) -> usize {
         let Members { levels, envelope, seasonal, .. } = &self.members;
-        let envelope = envelope.as_deref().map_or(0, |e| size_of_val(e) + e.visited.heap() + e.highest.heap() + e.lowest.heap());
-        let seasonal = seasonal.as_deref().map_or(0, |s| size_of_val(s) + s.visited.heap());
-        size_of_val(self) + levels.visited.heap() + envelope + seasonal + self.gate.heap()
+        let envelope = envelope.as_deref().map_or(0, |e| size_of_val(e) + e.visited.heap_bytes() + e.highest.heap_bytes() + e.lowest.heap_bytes());
+        let seasonal = seasonal.as_deref().map_or(0, |s| size_of_val(s) + s.visited.heap_bytes());
+        size_of_val(self) + levels.visited.heap_bytes() + envelope + seasonal + self.gate.heap_bytes()
     }
 }

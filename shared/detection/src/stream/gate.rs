@@ -1,9 +1,9 @@
-//! From novelty to alerts: what is suppressed matters more than how novelty is measured.
+//! Decides which novelties become alerts. Suppression affects accuracy more than the measure of novelty does.
 
 use super::profile::{StreamProfile, WINDOW_MAX};
 use super::sliding::SlidingMax;
 
-/// Lets a novelty through when it is above the bar and the recent maximum, and no alert was just raised.
+/// Raises an alert if a novelty exceeds the threshold and the recent maximum, unless an alert was just raised.
 #[derive(Clone, Debug)]
 pub(crate) struct AlertGate {
     bar: f64,
@@ -28,17 +28,16 @@ impl AlertGate {
         }
     }
 
-    /// The bar that the next novelty has to pass.
+    /// Returns the current threshold.
     pub fn bar(&self) -> f64 {
         self.bar * (1.0 + self.fatigue * self.recent_alerts)
     }
 
-    /// Bytes beside the gate itself.
-    pub fn heap(&self) -> usize {
-        self.recent.heap()
+    pub fn heap_bytes(&self) -> usize {
+        self.recent.heap_bytes()
     }
 
-    /// Takes one novelty: how many times the bar it is, when it is an alert.
+    /// Records a novelty. If it raises an alert, returns its ratio to the threshold.
     pub fn step(&mut self, novelty: f64) -> Option<f64> {
         self.recent_alerts *= self.keep;
         self.silent_for = self.silent_for.map(|n| n + 1);
@@ -75,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn an_episode_alerts_once_and_a_larger_one_after_a_rest_again() {
+    fn alerts_once_per_episode() {
         let mut gate = gate();
         assert_eq!(gate.step(2.0), Some(2.0));
         assert!((0..9).all(|i| gate.step(3.0 + f64::from(i)).is_none()), "refractory");
@@ -84,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn alerts_raise_the_bar_and_rest_lowers_it() {
+    fn threshold_rises_with_alerts_and_decays() {
         let mut gate = gate();
         let rested = gate.bar();
         gate.step(2.0);

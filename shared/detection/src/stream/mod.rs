@@ -1,16 +1,14 @@
-//! Streaming detection on a single series: a score in 0..1 for every observation, from what came before it alone.
+//! Streaming detection on a single series. Each observation gets a score in 0..1 that depends only on earlier ones.
 //!
-//! An observation is unusual when the series has not been *there* before. Each member of the ensemble sees the series in a small space
-//! of its own, and keeps a cover of the places visited: how far the newest place lies outside that cover is its novelty, in mean
-//! absolute deviations of the series. What was seen once is part of the cover, so that a new level raises one alert and is accepted.
+//! Each member of the ensemble maps the series into a low-dimensional space and keeps a cover of the past points. The novelty of a point is its distance from that cover, in mean absolute deviations. Every point joins the cover, so a new level raises one alert and is then accepted.
 //!
 //! | member | space | finds |
 //! |---|---|---|
 //! | levels | a fast and a slow exponentially weighted mean | shifts, drifts, runs at a wrong time |
 //! | envelope | largest and smallest of the last observations | spikes, dips, loss of swing |
-//! | calendar | smoothed residual of hour-of-day and day-of-week profiles | what is usual, but not now |
+//! | calendar | smoothed residual of hour-of-day and day-of-week profiles | usual values at an unusual time |
 //!
-//! The largest novelty counts, and becomes an alert only when it passes the gate: above a bar that rises with every recent alert,
+//! The largest novelty counts, and becomes an alert only when it passes the gate: above a threshold that rises with every recent alert,
 //! above the series' own recent maximum, and not within the refractory period of the alert before.
 //!
 //! Scores do not change when the values are scaled or shifted, nor (up to the hour of the day) when the times are. The number of

@@ -1,4 +1,4 @@
-//! What a streaming detector is tuned by.
+//! Parameters of the streaming detector.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ pub struct StreamProfile {
     pub slow: f64,
     /// Window of the envelope; 0 leaves this member out.
     pub envelope: usize,
-    /// What the envelope's novelty counts beside the levels'.
+    /// Weight of the envelope's novelty relative to that of the levels.
     pub envelope_weight: f64,
     /// Whether the calendar is a member.
     pub calendar: bool,
@@ -26,9 +26,9 @@ pub struct StreamProfile {
     pub centres: usize,
     /// Radius that a cover starts with, in mean absolute deviations.
     pub radius: f64,
-    /// Novelty at which an untroubled series alerts, in mean absolute deviations beyond the cover.
+    /// Alert threshold without recent alerts, in mean absolute deviations beyond the cover.
     pub bar: f64,
-    /// By what share of `bar` each recent alert raises it.
+    /// Share of `bar` by which each recent alert raises the threshold.
     pub fatigue: f64,
     /// Time constant with which an alert stops being recent.
     pub fatigue_memory: f64,
@@ -36,11 +36,11 @@ pub struct StreamProfile {
     pub refractory: usize,
     /// An alert's novelty must exceed every one in this many observations before it.
     pub recent: usize,
-    /// Observations until the first novelty is stated.
+    /// Number of initial observations that are not scored.
     pub warm_up: u64,
-    /// Residuals beyond this many mean absolute deviations teach no more than this many.
+    /// Residuals are clipped to this many mean absolute deviations.
     pub clip: f64,
-    /// Observations after which mean and deviation forget.
+    /// Time constant of the mean and the deviation.
     pub memory: f64,
 }
 

@@ -1,7 +1,7 @@
-//! Centre and spread of a quantity, robust against the outliers it shall measure.
+//! Estimates the mean and spread of a series, robustly against outliers.
 
-/// Observations that are believed whatever they are.
-const FREE: u64 = 50;
+/// Number of initial observations that are not clipped.
+const UNCLIPPED_COUNT: u64 = 50;
 
 /// A mean and a mean absolute deviation whose residuals are winsorised; both plain averages at first, exponential ones later.
 #[derive(Clone, Debug)]
@@ -18,14 +18,14 @@ impl Scale {
         Self { clip: clip.max(1.0), memory: memory.max(1.0), seen: 0, mean: 0.0, deviation: 0.0 }
     }
 
-    /// The residual of a value, no larger than it may teach.
+    /// Returns the clipped residual of a value.
     pub fn residual(&self, value: f64) -> f64 {
         if self.seen == 0 {
             return 0.0;
         }
         let residual = value - self.mean;
-        // A series that was constant so far has no deviation to measure by: it gets its first one from what comes.
-        if self.seen > FREE && self.deviation > 0.0 {
+        // A series that has been constant has no deviation to clip by.
+        if self.seen > UNCLIPPED_COUNT && self.deviation > 0.0 {
             let reach = self.clip * self.deviation;
             residual.clamp(-reach, reach)
         } else {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_constant_series_takes_its_first_deviation_from_what_comes() {
+    fn first_change_of_constant_is_not_clipped() {
         let mut scale = Scale::new(8.0, 20_000.0);
         (0..200).for_each(|_| scale.learn(3.0));
         assert!(scale.deviation() == 0.0);

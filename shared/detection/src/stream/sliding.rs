@@ -1,8 +1,8 @@
-//! The largest of the last so many values, in constant amortised time.
+//! The maximum of a sliding window, in constant amortised time.
 
 use std::collections::VecDeque;
 
-/// A monotonic queue: what can still become the largest, oldest and largest first.
+/// A monotonic queue of candidates for the maximum, oldest and largest first.
 #[derive(Clone, Debug)]
 pub(crate) struct SlidingMax {
     window: u64,
@@ -15,7 +15,7 @@ impl SlidingMax {
         Self { window: window as u64, seen: 0, candidates: VecDeque::new() }
     }
 
-    /// Takes a value; the largest of the window that ends with it.
+    /// Adds a value and returns the new maximum.
     pub fn push(&mut self, value: f64) -> f64 {
         while self.candidates.back().is_some_and(|(_, other)| *other <= value) {
             self.candidates.pop_back();
@@ -26,19 +26,17 @@ impl SlidingMax {
         self.max().unwrap_or(value)
     }
 
-    /// Lets one observation pass that is not worth keeping.
+    /// Advances the window without adding a value.
     pub fn pass(&mut self) {
         self.seen += 1;
         self.expire();
     }
 
-    /// The largest of the window.
     pub fn max(&self) -> Option<f64> {
         self.candidates.front().map(|(_, value)| *value)
     }
 
-    /// Bytes beside the queue itself.
-    pub fn heap(&self) -> usize {
+    pub fn heap_bytes(&self) -> usize {
         self.candidates.capacity() * size_of::<(u64, f64)>()
     }
 

@@ -1,4 +1,4 @@
-//! The streaming detector as a whole: what alerts, what does not, and what must not matter.
+//! Tests the complete streaming detector.
 
 use super::{StreamDetector, StreamProfile, StreamScore};
 use picket_core::time::Timestamp;
@@ -20,7 +20,7 @@ fn alerts(values: &[f64]) -> Vec<usize> {
     scores(values).iter().enumerate().filter(|(_, s)| s.is_alert()).map(|(i, _)| i).collect()
 }
 
-/// A series by its row.
+/// Maps an index to the value of a series.
 type Shape = fn(usize) -> f64;
 
 /// Noise in -0.5..0.5, the same in every run.
@@ -81,14 +81,14 @@ fn a_series_that_flattens_out_alerts() {
 }
 
 #[test]
-fn a_constant_series_that_comes_to_life_does_not_storm() {
+fn few_alerts_when_constant_becomes_noisy() {
     let values: Vec<f64> = (0..4_000).map(|i| if i < 2_000 { 0.0 } else { noise(i) }).collect();
     let all = alerts(&values);
     assert!(all.first() == Some(&2_000) && all.len() <= 6, "{all:?}");
 }
 
 #[test]
-fn what_is_no_number_is_passed_over() {
+fn ignores_non_finite_values() {
     let mut detector = StreamDetector::new(&StreamProfile::default());
     for i in 0..1_000 {
         let at = Timestamp(i as i64 * STEP_MS);
@@ -98,12 +98,12 @@ fn what_is_no_number_is_passed_over() {
         detector.observe(at, daily(i));
     }
     for extreme in [f64::MAX, f64::MIN, 1e300] {
-        let told = detector.observe(Timestamp(1_000 * STEP_MS), extreme);
-        assert!((0.0..=1.0).contains(&told.score) && told.novelty.is_finite(), "{told:?}");
+        let reported = detector.observe(Timestamp(1_000 * STEP_MS), extreme);
+        assert!((0.0..=1.0).contains(&reported.score) && reported.novelty.is_finite(), "{reported:?}");
     }
     let after: Vec<StreamScore> =
         (1_003..3_000).map(|i| detector.observe(Timestamp(i as i64 * STEP_MS), daily(i) + if i == 2_500 { 60.0 } else { 0.0 })).collect();
-    assert!(after.iter().all(|s| s.novelty.is_finite()) && after[2_500 - 1_003].is_alert(), "it finds back");
+    assert!(after.iter().all(|s| s.novelty.is_finite()) && after[2_500 - 1_003].is_alert(), "it recovers");
 }
 
 #[test]
@@ -130,7 +130,6 @@ fn the_lean_profile_finds_a_level_shift() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Another unit, another zero, another week: the same alerts.
     #[test]
     fn scaling_and_shifting_change_nothing(power in -20_i32..20, offset in -1e6..1e6_f64, weeks in 0_i64..500, at in 600_usize..1_900) {
         let mut values: Vec<f64> = (0..2_000).map(daily).collect();
@@ -144,7 +143,6 @@ proptest! {
         }
     }
 
-    /// A score depends on what came before it alone.
     #[test]
     fn later_values_change_no_earlier_score(cut in 100_usize..900, other in -100.0..100.0_f64) {
         let values: Vec<f64> = (0..1_000).map(daily).collect();

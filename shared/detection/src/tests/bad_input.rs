@@ -1,4 +1,4 @@
-//! Nonsense, storms and disorder do no harm and cost bounded memory.
+//! Tests that invalid, excessive and disordered input is harmless and uses bounded memory.
 
 use super::emitter::{Bench, INTERVAL_MS, START_MS, Shape, gauge, id, resource};
 use crate::{DetectionSettings, Detector};
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use std::collections::BTreeMap;
 
 #[test]
-fn numbers_that_are_none_change_nothing() {
+fn ignores_non_finite_values() {
     let (mut plain, mut fouled) = (Bench::new(1), Bench::new(1));
     let names =
         ["container.cpu.usage", "container.memory.working_set", "k8s.container.restarts", "k8s.deployment.desired", "no.such.metric"];
@@ -54,7 +54,7 @@ fn services_pods_and_series_are_bounded() {
     }
     assert_eq!(detector.services().count(), 10);
     assert_eq!(detector.left_out(), 90 + 50);
-    // The silent make room.
+    // Silent services are evicted.
     detector.observe(&gauge("late", "p0", "container.cpu.usage", at.plus_ms(3_600_000), 0.1));
     assert_eq!(detector.services().collect::<Vec<_>>(), [&id("late")]);
 }
@@ -72,7 +72,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_arrives_is_borne(points in prop::collection::vec(
+    fn tolerates_arbitrary_input(points in prop::collection::vec(
         (0usize..14, any::<f64>(), -50i64..50, prop::collection::vec(any::<u64>(), 0..6), any::<i64>(), any::<bool>()), 1..200)) {
         const NAMES: [&str; 14] = [
             "http.server.request.duration", "http.client.request.duration", "k8s.container.restarts", "k8s.container.ready", "container.memory.working_set",

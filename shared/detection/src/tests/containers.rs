@@ -1,4 +1,4 @@
-//! What collectors tell of containers: each is judged apart, by its own limits, and by how it ended.
+//! Tests that each container is evaluated separately, against its own limits.
 
 use super::emitter::{START_MS, gauge, id};
 use crate::{DetectionSettings, Detector};
@@ -18,20 +18,20 @@ fn of(container: &str, name: &str, at: Timestamp, value: f64) -> Signal {
     Signal::Metric(point)
 }
 
-/// What is told by the reports, each with its number.
-fn told(reports: i64, signals: impl Fn(i64) -> Vec<Signal>) -> (Detector, Vec<(i64, Symptom)>) {
-    let (mut detector, mut told) = (Detector::new(DetectionSettings::default()), Vec::new());
+/// Returns the detected symptoms, each with the index of its report.
+fn reported(reports: i64, signals: impl Fn(i64) -> Vec<Signal>) -> (Detector, Vec<(i64, Symptom)>) {
+    let (mut detector, mut reported) = (Detector::new(DetectionSettings::default()), Vec::new());
     for report in 0..reports {
         signals(report).iter().for_each(|signal| detector.observe(signal));
         let found = detector.tick(at(report)).into_iter().filter(|a| a.symptom != Symptom::JointlyUnusual);
-        told.extend(found.map(|a| (report, a.symptom)));
+        reported.extend(found.map(|a| (report, a.symptom)));
     }
-    (detector, told)
+    (detector, reported)
 }
 
 #[test]
-fn a_container_is_judged_apart_from_the_proxy_beside_it() {
-    let (detector, told) = told(40, |report| {
+fn evaluates_container_separately_from_sidecar() {
+    let (detector, reported) = reported(40, |report| {
         let cpu = if report < 30 { 0.2 } else { 0.99 };
         let containers = [("cart", 1e9, 4e8, cpu), ("istio-proxy", 5e7, 2e7, 0.01)];
         let signals = containers.map(|(container, limit, memory, cores)| {
@@ -44,15 +44,15 @@ fn a_container_is_judged_apart_from_the_proxy_beside_it() {
         });
         signals.concat()
     });
-    assert!(told.iter().all(|(report, symptom)| *report >= 30 && *symptom == Symptom::CpuHigh) && !told.is_empty(), "{told:?}");
+    assert!(reported.iter().all(|(report, symptom)| *report >= 30 && *symptom == Symptom::CpuHigh) && !reported.is_empty(), "{reported:?}");
     let readings = detector.readings(&id("cart"), at(39));
     assert_eq!((readings.container.as_deref(), readings.memory_limit_bytes), (Some("cart"), Some(1e9)));
 }
 
 #[test]
-fn an_end_without_a_reason_was_for_want_of_memory_when_there_was_none_left() {
+fn infers_oom_kill_from_full_memory() {
     for (share, expected) in [(0.98, vec![Symptom::OomKilled, Symptom::Restarts]), (0.5, vec![Symptom::Restarts])] {
-        let (_, told) = told(12, |report| {
+        let (_, reported) = reported(12, |report| {
             let memory = if report == 9 { share } else { 0.3 };
             vec![
                 of("cart", "k8s.container.memory_limit", at(report), 1e9),
@@ -60,8 +60,8 @@ fn an_end_without_a_reason_was_for_want_of_memory_when_there_was_none_left() {
                 of("cart", "k8s.container.restarts", at(report), if report < 10 { 4.0 } else { 5.0 }),
             ]
         });
-        let first: Vec<_> = told.iter().filter(|(report, _)| *report == 10).map(|(_, symptom)| *symptom).collect();
-        assert_eq!(first, expected, "{told:?}");
+        let first: Vec<_> = reported.iter().filter(|(report, _)| *report == 10).map(|(_, symptom)| *symptom).collect();
+        assert_eq!(first, expected, "{reported:?}");
     }
 }
 
@@ -88,32 +88,32 @@ fn the_container_that_was_killed_for_memory_is_named() {
 }
 
 #[test]
-fn cpu_time_that_begins_anew_tells_of_a_restart() {
-    let (_, told) = told(12, |report| {
+fn infers_restart_from_cpu_time_reset() {
+    let (_, reported) = reported(12, |report| {
         let Signal::Metric(mut point) = of("cart", "container.cpu.time", at(report), 0.0) else { unreachable!() };
         let start = if report < 10 { Timestamp(START_MS - 500_000) } else { at(10).plus_ms(-3_000) };
         point.value = MetricValue::Sum { value: report as f64, monotonic: true, temporality: Temporality::Cumulative, start };
         vec![Signal::Metric(point)]
     });
-    assert_eq!(told, [(10, Symptom::Restarts), (11, Symptom::Restarts)]);
+    assert_eq!(reported, [(10, Symptom::Restarts), (11, Symptom::Restarts)]);
 }
 
 #[test]
-fn a_container_that_ends_again_and_again_is_in_a_crash_loop() {
-    let (_, told) = told(12, |report| vec![of("cart", "k8s.container.restarts", at(report), (report / 2) as f64)]);
-    let first = |symptom| told.iter().find(|(_, told)| *told == symptom).map(|(report, _)| *report);
+fn repeated_restarts_are_a_crash_loop() {
+    let (_, reported) = reported(12, |report| vec![of("cart", "k8s.container.restarts", at(report), (report / 2) as f64)]);
+    let first = |symptom| reported.iter().find(|(_, reported)| *reported == symptom).map(|(report, _)| *report);
     assert_eq!((first(Symptom::Restarts), first(Symptom::CrashLoop)), (Some(2), Some(6)), "the third restart");
 }
 
 #[test]
-fn a_nodes_disk_is_the_trouble_of_who_fills_it() {
-    for (used, is_told) in [(0.4, true), (0.01, false)] {
-        let (_, told) = told(10, |report| {
+fn blames_full_node_disk_on_heavy_user() {
+    for (used, is_reported) in [(0.4, true), (0.01, false)] {
+        let (_, reported) = reported(10, |report| {
             let free = if report < 5 { 0.5 } else { 0.06 };
             let sizes = [("capacity", 1.0), ("available", free), ("usage", used)];
             sizes.map(|(part, share)| of("cart", &format!("container.filesystem.{part}"), at(report), share * 1e11)).to_vec()
         });
-        assert_eq!(told.iter().any(|(_, symptom)| *symptom == Symptom::DiskFilling), is_told, "{told:?}");
-        assert!(told.iter().all(|(report, _)| *report >= 5));
+        assert_eq!(reported.iter().any(|(_, symptom)| *symptom == Symptom::DiskFilling), is_reported, "{reported:?}");
+        assert!(reported.iter().all(|(report, _)| *report >= 5));
     }
 }

@@ -168,7 +168,7 @@ fn pools_scheduling_and_security() {
 }
 
 #[test]
-fn changes_are_told_once() {
+fn reports_changes_once() {
     let mut detector = Detector::new(DetectionSettings::default());
     for step in 0..4 {
         for (pod, version) in [("a-1", "v1"), ("a-2", if step < 2 { "v1" } else { "v2" })] {
@@ -181,14 +181,14 @@ fn changes_are_told_once() {
         detector.observe(&gauge("cart", "", "k8s.deployment.desired", at(step), if step < 3 { 3.0 } else { 5.0 }));
         detector.observe(&event("cart", "ScalingReplicaSet", at(step), &[("k8s.deployment.revision", if step < 2 { "4" } else { "5" })]));
     }
-    let told: Vec<_> = detector.changes(at(0)).into_iter().map(|c| (c.kind, c.what)).collect();
+    let reported: Vec<_> = detector.changes(at(0)).into_iter().map(|c| (c.kind, c.what)).collect();
     let expected = [
         (ChangeKind::Deployment, "revision 4 rolled out".to_owned()),
         (ChangeKind::Deployment, "version v1 became v2".to_owned()),
         (ChangeKind::Deployment, "revision 5 rolled out".to_owned()),
         (ChangeKind::Scaling, "desired replicas 3 became 5".to_owned()),
     ];
-    assert_eq!(told, expected);
+    assert_eq!(reported, expected);
     assert_eq!(detector.changes(at(3)).len(), 1);
     assert_eq!(detector.readings(&id("cart"), at(4)).revision, Some((5, 4)));
 }
@@ -214,7 +214,7 @@ fn a_pod_that_misses_a_report_of_its_siblings_no_longer_counts() {
     assert!(symptoms(&detector.tick(at(6))).contains(&Symptom::ConnectionsSaturated));
     let readings = detector.readings(&id("cart"), at(6));
     assert_eq!(readings.pools_full, Some((1, 3, Some("node-p1".into()))), "one pod of three, on one node");
-    // The full one is replaced: its last word is nobody's.
+    // The full pod is replaced, so its last reading no longer counts.
     for step in 7..11 {
         for pod in ["p0", "p2", "p3"] {
             pool(&mut detector, pod, step, 2.0);
@@ -226,11 +226,11 @@ fn a_pod_that_misses_a_report_of_its_siblings_no_longer_counts() {
 }
 
 #[test]
-fn another_memory_limit_starts_the_measure_anew() {
+fn new_memory_limit_resets_baseline() {
     let mut detector = Detector::new(DetectionSettings::default());
     let mut raised = Vec::new();
     for step in 0..60 {
-        // The same working set; half-way the pods are replaced by such with an eighth of the limit.
+        // The working set is constant. Halfway through, new pods have an eighth of the limit.
         let (pod, limit) = if step < 30 { ("old", 800e6) } else { ("new", 100e6) };
         detector.observe(&gauge("cart", pod, "container.memory.working_set", at(step), 80e6 + (step % 3) as f64 * 1e5));
         detector.observe(&gauge("cart", pod, "k8s.container.memory_limit", at(step), limit));
@@ -259,7 +259,7 @@ fn memory_that_a_kill_frees_is_still_reported_as_a_rise() {
 }
 
 #[test]
-fn figures_are_held_against_the_highest_of_the_last_minute() {
+fn compares_readings_with_recent_peak() {
     let mut bench = Bench::new(5);
     bench.warm(30);
     for _ in 0..4 {
@@ -292,7 +292,7 @@ fn the_priority_and_the_sender_grade_a_security_finding() {
     let reads = "Read sensitive file untrusted";
     assert_eq!(graded("Critical", reads, "", ""), Some(10.0));
     assert_eq!(graded("Error", reads, "", ""), Some(8.0));
-    assert_eq!(graded("Warning", reads, "", ""), Some(4.0), "too little for an act without a person");
+    assert_eq!(graded("Warning", reads, "", ""), Some(4.0), "too low for an action without approval");
     assert_eq!(graded("Notice", "Terminal shell in container", "shell,mitre_execution", ""), Some(2.0));
     assert_eq!(graded("Notice", "Contact K8S API Server From Container", "mitre_discovery", ""), None);
     assert_eq!(graded("Debug", reads, "mitre_execution", ""), None);

@@ -1,4 +1,4 @@
-//! A synthetic service that speaks the telemetry table, seeded.
+//! A synthetic service that emits seeded telemetry.
 
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -48,7 +48,7 @@ pub fn event(service: &str, reason: &str, at: Timestamp, extra: &[(&str, &str)])
     Signal::Log(LogRecord { resource: resource(service, "p0"), at, severity: 9, body: String::new(), attributes })
 }
 
-/// What the service is like at one moment.
+/// The behaviour of the service during one interval.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     /// Requests per second over all pods.

@@ -1,4 +1,4 @@
-//! Faults are found within a few windows of their onset, and are over when they are over.
+//! Tests that faults are detected within a few windows and cleared when they end.
 
 use super::emitter::{Bench, Emitter, INTERVAL_MS, START_MS, Shape, id};
 use crate::{DetectionSettings, Detector};
@@ -75,7 +75,7 @@ fn a_lasting_level_becomes_the_norm() {
 #[test]
 fn a_constant_series_that_changes_is_seen() {
     let mut bench = Bench::new(9);
-    // No spread at all: only the least deviation stands between the value and an infinite score.
+    // Without variance, only the minimum deviation keeps the score finite.
     let flat = Shape { error_ratio: 0.0, error_logs: 0.0, ..Shape::default() };
     for _ in 0..30 {
         assert!(bench.run(flat).is_empty());
@@ -83,7 +83,7 @@ fn a_constant_series_that_changes_is_seen() {
     assert!(bench.until(Symptom::ErrorRateHigh, 4, Shape { error_ratio: 0.1, ..flat }).is_some());
 }
 
-/// A queue that is full for a moment sheds a few requests; a trouble that stays small is told all the same.
+/// A briefly full queue sheds a few requests. A small but lasting error ratio must still be reported.
 #[test]
 fn a_slight_share_of_failures_must_last() {
     let many = Shape { rate: 400.0, error_ratio: 0.001, ..Shape::default() };
@@ -144,7 +144,7 @@ fn resets_and_gaps_are_no_anomaly() {
 }
 
 #[test]
-fn what_is_told_of_a_series_is_bounded_and_near_the_truth() {
+fn series_views_are_bounded_and_accurate() {
     let mut bench = Bench::new(8);
     bench.warm(500);
     let views = bench.detector.series_of(&id("cart"));

@@ -1,4 +1,4 @@
-//! For how long a service has had no requests: what pods, counters and gaps do to the count.
+//! Tests how pods, counters and gaps affect the idle time.
 
 use super::emitter::{START_MS, gauge, id, resource};
 use crate::{DetectionSettings, Detector};
@@ -37,7 +37,7 @@ impl Watched {
         Self { detector: Detector::new(DetectionSettings::default()), minute: 0, replicas }
     }
 
-    /// Lets these pods report for so many minutes; then the minutes without a request, when they are known.
+    /// Lets the pods report for `minutes`. Returns the idle time in minutes, if it is measured.
     fn run(&mut self, minutes: i64, pods: &[Reporting<'_>]) -> Option<i64> {
         (0..minutes).fold(None, |_, _| {
             self.minute += 1;
@@ -68,11 +68,11 @@ fn only_measured_time_counts() {
 }
 
 #[test]
-fn a_series_that_ends_is_no_zero() {
+fn ended_series_does_not_count_as_idle() {
     let mut cart = Watched::new(2);
     cart.run(101, &BOTH);
     for _ in 0..60 {
-        // It lives, and no longer says what it serves.
+        // The pod is alive but no longer reports its requests.
         cart.detector.observe(&gauge("cart", "b", "container.cpu.usage", at(cart.minute + 1), 0.3));
         cart.run(1, &BOTH[..1]);
     }
@@ -81,10 +81,10 @@ fn a_series_that_ends_is_no_zero() {
 }
 
 #[test]
-fn another_emitter_does_not_go_on_with_the_count() {
+fn new_nonzero_counter_resets_idle_time() {
     let mut cart = Watched::new(1);
     cart.run(101, &BOTH[..1]);
-    // The same requests by another counter: it has seen some, nobody knows when.
+    // A new counter has seen requests at an unknown time.
     let mut probe = served("a", at(102), -9_000, 40, Temporality::Cumulative);
     if let Signal::Metric(point) = &mut probe {
         point.attributes.insert("http.route".to_owned(), "/".to_owned());
@@ -94,7 +94,7 @@ fn another_emitter_does_not_go_on_with_the_count() {
 }
 
 #[test]
-fn pods_come_and_go_without_zeros_or_requests() {
+fn handles_replaced_and_scaled_pods() {
     let mut cart = Watched::new(2);
     cart.run(101, &BOTH);
     assert_eq!(cart.run(20, &[BOTH[0], ("c", 101, 0)]), Some(119), "one was replaced");
@@ -108,7 +108,7 @@ fn pods_come_and_go_without_zeros_or_requests() {
 }
 
 #[test]
-fn a_counter_that_begins_anew_is_neither_a_request_nor_proof_of_none() {
+fn handles_counter_resets() {
     let mut cart = Watched::new(1);
     cart.run(101, &[("a", -500, 7)]);
     assert_eq!(cart.run(20, &[("a", 101, 0)]), Some(120), "a new process without requests");
@@ -130,7 +130,7 @@ fn a_request_to_one_pod_is_a_request_to_the_service() {
 }
 
 #[test]
-fn a_span_tells_of_a_request_that_no_metric_counts() {
+fn server_span_resets_idle_time() {
     let mut cart = Watched::new(2);
     cart.run(101, &BOTH);
     let mut span = |kind| {
@@ -149,24 +149,24 @@ fn a_span_tells_of_a_request_that_no_metric_counts() {
         }));
         cart.run(10, &BOTH)
     };
-    assert_eq!(span(SpanKind::Client), Some(110), "what it calls itself is nobody's request");
+    assert_eq!(span(SpanKind::Client), Some(110), "outgoing calls do not count");
     assert_eq!(span(SpanKind::Server), Some(10));
 }
 
 #[test]
-fn differences_count_where_none_is_missing() {
+fn skips_time_of_lost_delta() {
     let mut cart = Watched::new(1);
     let mut report = |minute: i64, since: i64| {
         cart.detector.observe(&served("a", at(minute), since, 0, Temporality::Delta));
         cart.look(at(minute))
     };
-    let told: Vec<_> = (1..=10).map(|minute| report(minute, minute - 1)).collect();
-    assert_eq!(told.last(), Some(&Some(9)));
+    let reported: Vec<_> = (1..=10).map(|minute| report(minute, minute - 1)).collect();
+    assert_eq!(reported.last(), Some(&Some(9)));
     assert_eq!(report(12, 11), Some(10), "the difference of the eleventh minute is lost");
 }
 
 #[test]
-fn a_new_life_counts_from_its_own_beginning() {
+fn detector_restart_resets_idle_time() {
     let mut cart = Watched::new(2);
     cart.run(500, &BOTH);
     cart.detector = Detector::new(DetectionSettings::default());

@@ -1,4 +1,4 @@
-//! Series that come every ten seconds, every minute or every five minutes are judged by their reports, not by the clock.
+//! Tests that detection counts reports instead of elapsed time, at intervals from seconds to minutes.
 
 use super::emitter::{Emitter, START_MS, Shape};
 use crate::{DetectionSettings, Detector};
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 const TICK_MS: i64 = 5_000;
 
-/// A service that reports every so often, and a detector that looks every five seconds.
+/// A service with a given reporting interval, and a detector that ticks every five seconds.
 struct Paced {
     detector: Detector,
     emitter: Emitter,
@@ -23,7 +23,7 @@ impl Paced {
         Self { detector, emitter, now: Timestamp(START_MS), every_ms: every_s * 1_000 }
     }
 
-    /// One report, and what is told until the next one is due.
+    /// Sends one report and returns the anomalies of each tick until the next.
     fn report(&mut self, shape: Shape) -> Vec<Vec<Anomaly>> {
         // The emitter serves five seconds' requests at a time. A fifth of them is enough.
         let shape = Shape { rate: shape.rate * self.every_ms as f64 / 25_000.0, ..shape };
@@ -33,11 +33,11 @@ impl Paced {
         self.look()
     }
 
-    /// What is told until the next report is due.
+    /// Returns the anomalies of each tick until the next report is due.
     fn look(&mut self) -> Vec<Vec<Anomaly>> {
-        let told = (0..self.every_ms / TICK_MS).map(|tick| self.detector.tick(self.now.plus_ms(tick * TICK_MS))).collect();
+        let reported = (0..self.every_ms / TICK_MS).map(|tick| self.detector.tick(self.now.plus_ms(tick * TICK_MS))).collect();
         self.now = self.now.plus_ms(self.every_ms);
-        told
+        reported
     }
 }
 
@@ -46,7 +46,7 @@ fn shows(anomalies: &[Anomaly], symptom: Symptom) -> bool {
 }
 
 #[test]
-fn a_fault_takes_as_many_reports_however_rarely_they_come_and_stays_until_it_ends() {
+fn detects_fault_in_three_reports_at_any_interval() {
     for every_s in [5, 10, 60, 300] {
         for (symptom, shape) in [
             (Symptom::LatencyHigh, Shape { median_ms: 200.0, ..Shape::default() }),
@@ -57,14 +57,14 @@ fn a_fault_takes_as_many_reports_however_rarely_they_come_and_stays_until_it_end
         ] {
             let mut paced = Paced::new(every_s, 3);
             for report in 0..20 {
-                let told = paced.report(Shape { error_logs: 0.0, ..Shape::default() }).concat();
-                assert!(told.is_empty(), "report {report} every {every_s} s: {:?}", told[0]);
+                let reported = paced.report(Shape { error_logs: 0.0, ..Shape::default() }).concat();
+                assert!(reported.is_empty(), "report {report} every {every_s} s: {:?}", reported[0]);
             }
             let reports = (1..=10).find(|_| shows(&paced.report(shape).concat(), symptom));
             assert!(reports.is_some_and(|n| n <= 3), "{symptom:?} every {every_s} s: {reports:?}");
             for _ in 0..5 {
-                for (tick, told) in paced.report(shape).into_iter().enumerate() {
-                    let one = told.iter().find(|a| a.symptom == symptom);
+                for (tick, reported) in paced.report(shape).into_iter().enumerate() {
+                    let one = reported.iter().find(|a| a.symptom == symptom);
                     let one = one.unwrap_or_else(|| panic!("{symptom:?} every {every_s} s is gone at tick {tick}"));
                     assert!(one.last_seen.since_ms(one.onset) > 0);
                 }
@@ -76,7 +76,7 @@ fn a_fault_takes_as_many_reports_however_rarely_they_come_and_stays_until_it_end
 }
 
 #[test]
-fn what_its_last_report_showed_holds_until_the_next_is_due_and_no_longer() {
+fn report_is_valid_until_next_is_due() {
     let mut paced = Paced::new(60, 3);
     (0..20).for_each(|_| drop(paced.report(Shape::default())));
     let slow = Shape { median_ms: 200.0, ..Shape::default() };
@@ -92,13 +92,13 @@ fn steady_services_are_quiet_at_any_interval() {
     for every_s in [10, 60, 300] {
         let mut paced = Paced::new(every_s, 11);
         for report in 0..200 {
-            let told: BTreeSet<_> = paced.report(Shape::default()).concat().into_iter().map(|a| a.symptom).collect();
-            assert!(told.iter().all(|symptom| *symptom == Symptom::JointlyUnusual), "report {report} every {every_s} s: {told:?}");
+            let reported: BTreeSet<_> = paced.report(Shape::default()).concat().into_iter().map(|a| a.symptom).collect();
+            assert!(reported.iter().all(|symptom| *symptom == Symptom::JointlyUnusual), "report {report} every {every_s} s: {reported:?}");
         }
     }
 }
 
-/// Which part of a service's signals comes when.
+/// Assigns a signal to one of three reporting schedules.
 fn part(signal: &Signal) -> usize {
     match signal {
         Signal::Metric(point) if point.name.contains("cpu") => 0,
@@ -108,7 +108,7 @@ fn part(signal: &Signal) -> usize {
 }
 
 #[test]
-fn series_of_different_intervals_give_the_verdicts_that_each_gives_alone() {
+fn mixed_intervals_do_not_interfere() {
     const SYMPTOMS: [Symptom; 3] = [Symptom::CpuHigh, Symptom::LatencyHigh, Symptom::MemoryHigh];
     // Every 10 s, every 60 s and, from the middle on, every 120 instead of every 300 s.
     let is_due = |part: usize, second: i64| match part {
@@ -119,7 +119,7 @@ fn series_of_different_intervals_give_the_verdicts_that_each_gives_alone() {
     let mut emitter = Emitter::new("cart", 3, 5);
     let mut all = Detector::new(DetectionSettings::default());
     let mut alone = [0, 1, 2].map(|_| Detector::new(DetectionSettings::default()));
-    let mut told = [0; 3];
+    let mut reported = [0; 3];
     for second in (0..21_600).step_by(5) {
         let now = Timestamp(START_MS + second * 1_000);
         let ill = (18_000..20_000).contains(&second);
@@ -138,10 +138,10 @@ fn series_of_different_intervals_give_the_verdicts_that_each_gives_alone() {
             let apart = shows(&alone[part].tick(now), symptom);
             assert_eq!(shows(&together, symptom), apart, "{symptom:?} at {second} s");
             assert!(!apart || second >= 18_000, "{symptom:?} at {second} s");
-            told[part] += usize::from(apart);
+            reported[part] += usize::from(apart);
         }
     }
-    assert!(told.iter().all(|ticks| *ticks > 200), "{told:?}");
+    assert!(reported.iter().all(|ticks| *ticks > 200), "{reported:?}");
 }
 
 #[test]
@@ -151,12 +151,12 @@ fn repeated_late_and_disordered_batches_change_nothing() {
     for report in 0..60 {
         let shape = if report > 50 { Shape { error_ratio: 0.3, ..Shape::default() } } else { Shape::default() };
         let shape = Shape { error_logs: 0.0, ..shape };
-        let told = plain.report(shape);
+        let reported = plain.report(shape);
         let batch = fouled.emitter.emit(fouled.now, Shape { rate: shape.rate * 60_000.0 / 25_000.0, ..shape });
         for signal in batch.iter().rev().chain(&before).chain(&batch) {
             fouled.detector.observe(signal);
         }
         before = batch;
-        assert_eq!(fouled.look(), told, "report {report}");
+        assert_eq!(fouled.look(), reported, "report {report}");
     }
 }

@@ -1,4 +1,4 @@
-//! Quiet services stay quiet, also over long runs, and load that comes and goes is load.
+//! Tests that healthy services and normal load swings raise no alarms, even over long runs.
 
 use super::emitter::{Bench, Shape};
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -79,7 +79,7 @@ fn load_that_grows_and_ebbs_has_no_impact() {
 }
 
 #[test]
-fn flapping_and_single_spikes_are_borne() {
+fn tolerates_flapping_and_single_spikes() {
     let mut bench = Bench::new(5);
     bench.warm(20);
     for step in 0..60 {

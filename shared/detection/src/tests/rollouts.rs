@@ -38,7 +38,7 @@ fn a_pod_of_another_template_is_a_rollout() {
 }
 
 #[test]
-fn the_event_of_a_new_replica_set_tells_of_it_before_its_pods_do() {
+fn detects_rollout_from_replica_set_event() {
     let mut detector = Detector::new(DetectionSettings::default());
     let scaled = |body: &str, second: i64| {
         let Signal::Log(mut log) = event("cart", "ScalingReplicaSet", at(second), &[]) else { unreachable!() };

@@ -1,5 +1,4 @@
-//! Calls that a single signal tells of, without the other side's word: how databases, third parties and programs without traces come into
-//! the service graph.
+//! Derives calls from the signals of one side only. This adds databases, third parties and programs without traces to the service graph.
 
 use crate::detector::Detector;
 use crate::directory::subject;
@@ -9,7 +8,7 @@ use picket_core::signal::{Resource, Signal};
 use std::net::IpAddr;
 
 impl Detector {
-    /// Caller and callee, when it is sure who is called.
+    /// Returns caller and callee, if the callee can be identified with certainty.
     #[must_use]
     pub fn call_of(&self, signal: &Signal) -> Option<(ServiceId, ServiceId)> {
         let caller = || self.resolve(&subject(signal)).ok();
@@ -25,14 +24,14 @@ impl Detector {
                 let Meaning::Calls(calls) = meaning(point) else { return None };
                 let peer = calls.peer.filter(|_| calls.side == Side::Sent)?;
                 let caller = caller()?;
-                Some((caller.clone(), self.sure_callee(&caller, peer, false)?))
+                Some((caller.clone(), self.unambiguous_callee(&caller, peer, false)?))
             }
             Signal::Span(span) => {
                 let call = span_call(span).filter(|call| call.side == Side::Sent)?;
                 let caller = caller()?;
-                Some((caller.clone(), self.sure_callee(&caller, call.peer?, call.to_store)?))
+                Some((caller.clone(), self.unambiguous_callee(&caller, call.peer?, call.to_store)?))
             }
-            // An answer's bytes go the other way.
+            // A response flows from callee to caller.
             Signal::Flow(flow) if flow.resource.attributes.get("direction").is_some_and(|direction| direction == "response") => None,
             Signal::Flow(flow) if flow.peer.name.is_empty() => None,
             Signal::Flow(flow) => Some((caller()?, self.resolve(&Resource { service: flow.peer.clone(), ..Resource::default() }).ok()?)),
@@ -40,9 +39,8 @@ impl Detector {
         }
     }
 
-    /// A name that the sender was told may be that of a service in any namespace: there, the callee's own spans tell who it is. Addresses
-    /// of pods change hands.
-    fn sure_callee(&self, caller: &ServiceId, peer: Peer<'_>, is_store: bool) -> Option<ServiceId> {
+    /// Identifies a callee, unless it is ambiguous. A configured service name may belong to any namespace, so the callee's own spans must identify it. Pod addresses are reused.
+    fn unambiguous_callee(&self, caller: &ServiceId, peer: Peer<'_>, is_store: bool) -> Option<ServiceId> {
         let text = peer.callee()?;
         let callee = self.callee(caller, text);
         let is_known = self.has_seen(&callee) || self.knows(&callee);

@@ -1,57 +1,57 @@
-//! What each symptom may do: open an incident, stand alone, or only be context.
+//! Classifies symptoms for correlation.
 
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::ids::AgentKind;
 
-/// The part that an anomaly plays.
+/// The role of an anomaly in an incident.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Part {
-    /// Joins others' incident, or opens one.
-    Trouble,
-    /// A matter of its own, whatever else happens near it.
-    Alone,
+pub(super) enum Role {
+    /// Joins the incident of its cause, or opens one.
+    Fault,
+    /// Always gets a separate incident.
+    Standalone,
     /// Joins an incident, never opens one.
     Context,
 }
 
-/// CPU near its limit for this long.
+/// Time near the CPU limit after which a service counts as starved.
 const STARVED_MS: i64 = 600_000;
 
 const fn is_starved(anomaly: &Anomaly) -> bool {
     matches!(anomaly.detector, DetectorKind::Direct) && anomaly.last_seen.since_ms(anomaly.onset) >= STARVED_MS
 }
 
-pub(super) const fn part(anomaly: &Anomaly) -> Part {
+pub(super) const fn role(anomaly: &Anomaly) -> Role {
     match anomaly.symptom {
         Symptom::DiskFilling
         | Symptom::CertificateExpiring
         | Symptom::SecurityFinding
         | Symptom::OverRequested
         | Symptom::Idle
-        | Symptom::AlertsSilent => Part::Alone,
-        // A rule that a person wrote is more than context.
-        _ if matches!(anomaly.detector, DetectorKind::Alert) => Part::Trouble,
-        // Busy for a while is load; busy for long is a want of CPU, which nothing else may tell of.
-        Symptom::CpuHigh if is_starved(anomaly) => Part::Trouble,
+        | Symptom::AlertsSilent => Role::Standalone,
+        // An alert from the user's rules can always open an incident.
+        _ if matches!(anomaly.detector, DetectorKind::Alert) => Role::Fault,
+        // A short CPU peak is normal load. A long one is starvation, which may show in no other signal.
+        Symptom::CpuHigh if is_starved(anomaly) => Role::Fault,
         Symptom::TrafficHigh
         | Symptom::TrafficLow
         | Symptom::CpuHigh
         | Symptom::CpuLow
         | Symptom::JointlyUnusual
         | Symptom::MetricUnusual
-        | Symptom::ErrorLogsHigh => Part::Context,
-        // High memory is nobody's trouble; memory that is about to end is.
-        Symptom::MemoryHigh if !matches!(anomaly.detector, DetectorKind::Forecast) => Part::Context,
-        _ => Part::Trouble,
+        | Symptom::ErrorLogsHigh => Role::Context,
+        // High memory use is a fault only if it is forecast to reach the limit.
+        Symptom::MemoryHigh if !matches!(anomaly.detector, DetectorKind::Forecast) => Role::Context,
+        _ => Role::Fault,
     }
 }
 
-/// True for a symptom that only tells of a callee.
+/// Returns true for a symptom that describes calls to a callee.
 pub(super) const fn is_about_peer(symptom: Symptom) -> bool {
     matches!(symptom, Symptom::DependencyLatencyHigh | Symptom::DependencyErrorsHigh)
 }
 
-/// True for a symptom that a failing callee does not give to its callers: who has it has trouble of its own.
+/// Returns true for a symptom that a failing callee cannot cause in its callers.
 pub(super) const fn is_own(symptom: Symptom) -> bool {
     matches!(
         symptom,
@@ -65,7 +65,7 @@ pub(super) const fn is_own(symptom: Symptom) -> bool {
     )
 }
 
-/// Which symptom names an incident when a service shows several: the most telling first.
+/// Ranks symptoms, the most specific first. The lowest rank names the incident.
 pub(super) const fn rank(symptom: Symptom) -> u8 {
     match symptom {
         Symptom::OomKilled | Symptom::NodeUnavailable => 0,
@@ -84,7 +84,7 @@ pub(super) const fn rank(symptom: Symptom) -> u8 {
     }
 }
 
-/// Who tends an incident of this symptom.
+/// Returns the agent that handles incidents with this symptom.
 pub(super) const fn agent(symptom: Symptom) -> AgentKind {
     match symptom {
         Symptom::SecurityFinding | Symptom::CertificateExpiring => AgentKind::SecOps,

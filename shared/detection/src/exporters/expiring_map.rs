@@ -4,22 +4,22 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// Maximum number of entries in a map.
-const FACTS_MAX: usize = 200_000;
+const ENTRIES_MAX: usize = 200_000;
 
 /// Entries, each with the time of its last report.
 #[derive(Clone, Debug)]
-pub(super) struct Known<K, V>(BTreeMap<K, (Timestamp, V)>);
+pub(super) struct ExpiringMap<K, V>(BTreeMap<K, (Timestamp, V)>);
 
-impl<K, V> Default for Known<K, V> {
+impl<K, V> Default for ExpiringMap<K, V> {
     fn default() -> Self {
         Self(BTreeMap::new())
     }
 }
 
-impl<K: Ord, V: Default> Known<K, V> {
+impl<K: Ord, V: Default> ExpiringMap<K, V> {
     /// Returns the entry for `key` and records a report at `at`. Creates the entry if necessary, or returns `None` if the map is full.
-    pub fn tell(&mut self, key: K, at: Timestamp) -> Option<&mut V> {
-        if self.0.len() >= FACTS_MAX && !self.0.contains_key(&key) {
+    pub fn touch(&mut self, key: K, at: Timestamp) -> Option<&mut V> {
+        if self.0.len() >= ENTRIES_MAX && !self.0.contains_key(&key) {
             return None;
         }
         let (last, value) = self.0.entry(key).or_insert_with(|| (at, V::default()));
