@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rare_terms_count_more_and_plurals_meet() {
+    fn weighs_rare_terms_and_matches_plurals() {
         let index = Bm25::new(["the volume fills up", "the pod restarts, the pod waits", "the pod is killed for memory"]);
         let scores = index.scores("volumes");
         assert!(scores[0] > 0.0 && scores[1] == 0.0 && scores[2] == 0.0);

@@ -30,15 +30,15 @@ pub fn embedder(embedder: &dyn Embedder) {
     for (text, vector) in texts.iter().zip(&vectors) {
         assert_eq!(vector.len(), embedder.dimension(), "dimension of the vector of {text:?}");
         assert!(vector.iter().all(|x| x.is_finite()), "entries of the vector of {text:?} are numbers");
-        assert!((cosine(vector, vector) - 1.0).abs() < 1e-3, "the vector of {text:?} is no unit vector");
+        assert!((cosine(vector, vector) - 1.0).abs() < 1e-3, "the vector of {text:?} is not a unit vector");
     }
     assert_eq!(embedded, embedder.embed_tokens(&texts).expect("again"), "the same texts must give the same vectors");
     for (text, beside) in texts.iter().zip(&embedded) {
         let alone = &embedder.embed_tokens(std::slice::from_ref(text)).expect("alone")[0];
         assert!(cosine(&alone.whole, &beside.whole) > 0.999, "the vector of {text:?} must not depend on its neighbours or its place");
-        assert_eq!(alone.tokens.tokens(), beside.tokens.tokens(), "nor may its tokens");
+        assert_eq!(alone.tokens.tokens(), beside.tokens.tokens(), "tokens must not depend on the batch");
         let kept = alone.tokens.nearest_in(&beside.tokens);
-        assert!(kept.iter().all(|near| *near > 0.99), "nor may the vectors of its tokens: {kept:?}");
+        assert!(kept.iter().all(|near| *near > 0.99), "token vectors must not depend on the batch: {kept:?}");
     }
     tokens(&embedded);
     let (near, far) = (cosine(&vectors[0], &vectors[3]), cosine(&vectors[0], &vectors[2]));
@@ -55,7 +55,7 @@ fn tokens(embedded: &[Embedding]) {
         assert_eq!(tokens.dimension(), embedding.whole.len(), "tokens have the dimension of the text");
         assert!(tokens.nearest_in(tokens).iter().all(|near| (near - 1.0).abs() < 0.01), "a token is nearest to itself, at unit length");
     }
-    assert!(embedded[1].tokens.is_empty() && embedded[0].tokens.len() >= 5, "as many tokens as the text has words that say something");
+    assert!(embedded[1].tokens.is_empty() && embedded[0].tokens.len() >= 5, "each content word must have a token");
     let mean = |a: usize, b: usize| {
         let near = embedded[a].tokens.nearest_in(&embedded[b].tokens);
         near.iter().sum::<f32>() / near.len().max(1) as f32

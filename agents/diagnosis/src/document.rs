@@ -62,10 +62,10 @@ pub fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> 
             "title" if value.is_empty() => return Err(wrong(number, "the title is empty".to_owned())),
             "title" => title = Some(value.to_owned()),
             "kind" if matches!(value, "runbook" | "post-mortem") => {}
-            "kind" => return Err(wrong(number, format!("`{value}` is no kind of document: runbook or post-mortem"))),
+            "kind" => return Err(wrong(number, format!("`{value}` is not a document kind; expected runbook or post-mortem"))),
             "cause" => cause = Some(named_cause(value).ok_or_else(|| wrong(number, unknown_cause(value)))?),
             "remedies" => remedies = named_remedies(value).map_err(|why| wrong(number, why))?,
-            _ => return Err(wrong(number, format!("unknown key `{key}`; known are {KEYS}"))),
+            _ => return Err(wrong(number, format!("unknown key `{key}`; expected one of {KEYS}"))),
         }
     }
     let body_from =
@@ -89,7 +89,7 @@ fn named_cause(value: &str) -> Option<Cause> {
 
 fn unknown_cause(value: &str) -> String {
     let known: Vec<_> = Cause::ALL.iter().map(|c| c.as_str()).collect();
-    format!("`{value}` is not in the catalogue of causes ({}); leave the key out for a trouble outside it", known.join(", "))
+    format!("`{value}` is not in the catalogue of causes ({}); omit the key for any other cause", known.join(", "))
 }
 
 fn named_remedies(value: &str) -> Result<Vec<RemediationKind>, String> {
@@ -104,7 +104,7 @@ fn named_remedies(value: &str) -> Result<Vec<RemediationKind>, String> {
         .map(|name| {
             RemediationKind::ALL.into_iter().find(|kind| kind.as_str() == name).ok_or_else(|| {
                 let known: Vec<_> = RemediationKind::ALL.iter().map(|k| k.as_str()).collect();
-                format!("`{name}` is no remedy; known are {}", known.join(", "))
+                format!("`{name}` is not a remedy; expected one of {}", known.join(", "))
             })
         })
         .collect()
@@ -128,15 +128,15 @@ mod tests {
     fn errors_name_the_line_and_what_to_do() {
         let cases = [
             ("no front matter", "line 1: expected `---`"),
-            ("---\ntitle: a\ncolour: red\n---\nx", "line 3: unknown key `colour`; known are title"),
+            ("---\ntitle: a\ncolour: red\n---\nx", "line 3: unknown key `colour`; expected one of title"),
             ("---\ntitle: a\ncause: gremlins\n---\nx", "line 3: `gremlins` is not in the catalogue"),
             ("---\ntitle: a\nremedies: scale\n---\nx", "line 3: expected a list"),
-            ("---\ntitle: a\nremedies: [reboot]\n---\nx", "line 3: `reboot` is no remedy"),
+            ("---\ntitle: a\nremedies: [reboot]\n---\nx", "line 3: `reboot` is not a remedy"),
             ("---\ntitle: a\ntitle: b\n---\nx", "line 3: `title` is given twice"),
             ("---\nkind: runbook\n---\nx", "line 3: the front matter has no `title`"),
             ("---\ntitle: a\n", "line 2: the front matter does not end"),
             ("---\ntitle: a\n---\n", "line 3: nothing follows"),
-            ("---\nkind: novel\n---\nx", "line 2: `novel` is no kind"),
+            ("---\nkind: novel\n---\nx", "line 2: `novel` is not a document kind"),
         ];
         for (text, expected) in cases {
             let error = parse_document("doc", text).unwrap_err().to_string();

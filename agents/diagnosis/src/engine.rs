@@ -3,17 +3,17 @@
 //! abstention with its reason.
 
 use crate::calibration::Calibrator;
-use crate::experience::{experience, not_in_vain, told};
+use crate::experience::{find_post_mortem, reject_repeated_failure, describe_post_mortem};
 use crate::obstacle::{obstacle, takes_all_pods};
-use crate::pace::window_ms;
-use crate::passing::{passing, unseen};
+use crate::intervals::window_ms;
+use crate::self_healing::{self_healing_reason, manual_rollback_reason};
 use crate::rank::rank;
-use crate::reason::{Weighed, cause_words, weigh};
+use crate::reason::{ScoredCause, cause_words, weigh};
 use crate::remedy::remedy_of;
 use crate::retrieve::Retriever;
 use crate::sentence;
-use crate::signs::{figures, watched, words};
-use crate::validate::{Rejection, supports, unrivalled, validate};
+use crate::signs::{figures, describe_idle_time, words};
+use crate::validate::{Rejection, supports, check_no_rival, validate};
 use picket_core::action::{Action, RemediationKind, Reversibility};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::cause::Cause;
@@ -34,7 +34,7 @@ const EVIDENCE_MAX: usize = 24;
 /// Maximum number of passages cited in a diagnosis.
 const PASSAGES_CITED: usize = 3;
 /// Maximum number of alerts whose text is searched for in the knowledge base.
-const ALERTS_ASKED: usize = 2;
+const QUERY_ALERTS_MAX: usize = 2;
 /// If the best candidate is less probable than this, the cause counts as unknown.
 const UNKNOWN_BELOW: f64 = 0.5;
 /// Two candidates are ambiguous if the second is at least this probable and both together
@@ -103,20 +103,20 @@ impl EvidenceEngine {
     /// # Errors
     /// Returns an error if the retriever's embedder fails.
     pub fn diagnose_now(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Diagnosis> {
-        self.examine(incident, context).map(|examined| examined.diagnosis)
+        self.examine(incident, context).map(|analysis| analysis.diagnosis)
     }
 
     /// Same as [`Self::diagnose_now`], but also returns all candidates.
-    pub(crate) fn examine(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Examined> {
-        let fresh = self.fresh(incident, context);
+    pub(crate) fn examine(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Analysis> {
+        let fresh = self.without_stale_anomalies(incident, context);
         if fresh.anomalies.is_empty() {
             let diagnosis = Self::abstain(incident, context, &Calibrator::default(), &[], Abstention::Stale);
-            return Ok(Examined { diagnosis, weighed: Vec::new(), fresh: incident.clone() });
+            return Ok(Analysis { diagnosis, weighed: Vec::new(), fresh: incident.clone() });
         }
         if let Some(idle) = fresh.anomalies.first().filter(|_| !fresh.anomalies.iter().any(Anomaly::is_established)) {
-            let why = Abstention::TooEarly { why: watched(idle) };
+            let why = Abstention::TooEarly { why: describe_idle_time(idle) };
             let diagnosis = Self::abstain(incident, context, &Calibrator::default(), &[], why);
-            return Ok(Examined { diagnosis, weighed: Vec::new(), fresh });
+            return Ok(Analysis { diagnosis, weighed: Vec::new(), fresh });
         }
         // The calibrator is fitted to the judged incidents. Without any, it does not
         // change the probabilities.
@@ -124,7 +124,7 @@ impl EvidenceEngine {
         let mut weighed = weigh(&fresh, context, &rank(&fresh, context));
         let mut diagnosis = self.conclude(&fresh, context, &calibrator, &mut weighed)?;
         crate::team::cite(&self.retriever, &fresh, &mut diagnosis)?;
-        Ok(Examined { diagnosis, weighed, fresh })
+        Ok(Analysis { diagnosis, weighed, fresh })
     }
 
     fn conclude(
@@ -132,33 +132,33 @@ impl EvidenceEngine {
         incident: &Incident,
         context: &DiagnosisContext,
         calibrator: &Calibrator,
-        weighed: &mut [Weighed],
+        weighed: &mut [ScoredCause],
     ) -> PortResult<Diagnosis> {
-        let confidence = |candidate: &Weighed| calibrator.apply(candidate.probability);
+        let confidence = |candidate: &ScoredCause| calibrator.apply(candidate.probability);
         // Overlapping faults can have several true causes. Prefer those that this agent handles,
         // then those on the service with the main symptom.
-        let mut sure: Vec<_> = (0..weighed.len()).filter(|i| confidence(&weighed[*i]) >= self.needed(weighed[*i].cause)).collect();
+        let mut sure: Vec<_> = (0..weighed.len()).filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].cause)).collect();
         sure.sort_by(|a, b| {
-            let order = |w: &Weighed| (w.cause.agent() != incident.agent, w.service != incident.service);
+            let order = |w: &ScoredCause| (w.cause.agent() != incident.agent, w.service != incident.service);
             order(&weighed[*a]).cmp(&order(&weighed[*b])).then(weighed[*b].score.total_cmp(&weighed[*a].score))
         });
         let leading = sure.first().map(|i| weighed[*i].cause);
-        if let Some(why) = passing(incident, context, leading, &self.settings) {
+        if let Some(why) = self_healing_reason(incident, context, leading, &self.settings) {
             return Ok(Self::abstain(incident, context, calibrator, weighed, Abstention::SelfHealing { why }));
         }
         let mut against = None;
         for index in sure.into_iter().take(TRIED_MAX) {
-            number(&mut weighed[index].evidence);
+            assign_ids(&mut weighed[index].evidence);
             let chosen = &weighed[index];
             let protected = context.facts.as_ref().and_then(|f| f.services.get(&chosen.service)).is_some_and(|s| s.protected);
             let action = if protected { None } else { remedy_of(chosen, incident, context) };
             let passages = self.passages(incident, chosen, action.as_ref())?;
-            let checked = unrivalled(chosen)
-                .and_then(|()| not_in_vain(chosen, action.as_ref(), context))
+            let checked = check_no_rival(chosen)
+                .and_then(|()| reject_repeated_failure(chosen, action.as_ref(), context))
                 .and_then(|()| validate(&chosen.hypothesis(), action.as_ref(), &chosen.evidence, &passages, incident, context));
             match checked {
                 Ok(documents) => {
-                    let found = found(incident, context, weighed, index, action, protected, documents, &passages);
+                    let found = build_diagnosis(incident, context, weighed, index, action, protected, documents, &passages);
                     return Ok(Diagnosis { confidence: confidence(&weighed[index]), ..found });
                 }
                 Err(Rejection::Contradicted(why)) => against = against.or(Some(Abstention::Contradicted { why })),
@@ -167,17 +167,17 @@ impl EvidenceEngine {
                 Err(Rejection::NoCause | Rejection::Uncited) => {}
             }
         }
-        let why = against.unwrap_or_else(|| self.not_sure(calibrator, weighed));
+        let why = against.unwrap_or_else(|| self.abstention_reason(calibrator, weighed));
         Ok(Self::abstain(incident, context, calibrator, weighed, why))
     }
 
     /// Searches the knowledge base for passages about a candidate and its remedy.
-    pub(crate) fn passages(&self, incident: &Incident, chosen: &Weighed, action: Option<&Action>) -> PortResult<Vec<Passage>> {
+    pub(crate) fn passages(&self, incident: &Incident, chosen: &ScoredCause, action: Option<&Action>) -> PortResult<Vec<Passage>> {
         let mut found = self.retriever.search(&query(incident, chosen, action), self.settings.top_k)?;
         if !found.iter().any(|passage| supports(passage, chosen.cause, action)) {
             // With many symptoms, their words can outweigh those of the cause, so search
             // for the cause alone too.
-            found.extend(self.retriever.search(&name(chosen, action).join(". "), self.settings.top_k)?);
+            found.extend(self.retriever.search(&cause_terms(chosen, action).join(". "), self.settings.top_k)?);
         }
         Ok(found)
     }
@@ -185,7 +185,7 @@ impl EvidenceEngine {
     /// Removes anomalies that are too old to be evidence, and those that began after `context.now`, because the data about them are not
     /// complete yet. An alert holds until it is resolved. While the newest measured anomaly is fresh, the age of the others is counted from
     /// it and not from now. Anomalies that were seen together therefore expire together, and the diagnosis does not change in between.
-    fn fresh(&self, incident: &Incident, context: &DiagnosisContext) -> Incident {
+    fn without_stale_anomalies(&self, incident: &Incident, context: &DiagnosisContext) -> Incident {
         let mut fresh = incident.clone();
         let ttl_ms = |a: &Anomaly| window_ms(self.settings.evidence_ttl_ms, 3, &a.service, context);
         let measured = incident.anomalies.iter().filter(|a| a.alert_level().is_none() && a.onset <= context.now);
@@ -196,20 +196,20 @@ impl EvidenceEngine {
     }
 
     /// Returns the confidence needed to name this cause, 0 to 1.
-    pub(crate) fn needed(&self, cause: Cause) -> f64 {
+    pub(crate) fn required_confidence(&self, cause: Cause) -> f64 {
         match cause.remedies().first().map(|kind: &RemediationKind| kind.reversibility()) {
             Some(Reversibility::None) => self.settings.min_confidence.max(self.settings.min_confidence_irreversible),
             _ => self.settings.min_confidence,
         }
     }
 
-    fn not_sure(&self, calibrator: &Calibrator, weighed: &[Weighed]) -> Abstention {
+    fn abstention_reason(&self, calibrator: &Calibrator, weighed: &[ScoredCause]) -> Abstention {
         let Some(best) = weighed.first() else { return Abstention::UnknownCause };
         if let Some(second) = weighed.get(1) {
             let together = best.probability + second.probability;
             // Causes that do not exclude each other can add up to more than 1. Then there are two
             // weak findings and not a choice between two.
-            if calibrator.apply(best.probability) < self.needed(best.cause)
+            if calibrator.apply(best.probability) < self.required_confidence(best.cause)
                 && second.probability >= AMBIGUOUS_SECOND
                 && (AMBIGUOUS_TOGETHER..=1.0).contains(&together)
             {
@@ -226,7 +226,7 @@ impl EvidenceEngine {
         incident: &Incident,
         context: &DiagnosisContext,
         calibrator: &Calibrator,
-        weighed: &[Weighed],
+        weighed: &[ScoredCause],
         why: Abstention,
     ) -> Diagnosis {
         let best = weighed.first();
@@ -238,7 +238,7 @@ impl EvidenceEngine {
             weight: 0.0,
             at: a.last_seen,
         }));
-        number(&mut evidence);
+        assign_ids(&mut evidence);
         Diagnosis {
             incident: incident.id.clone(),
             at: context.now,
@@ -246,7 +246,7 @@ impl EvidenceEngine {
             verdict: Verdict::Abstained { why },
             confidence: best.map_or(0.0, |b| calibrator.apply(b.probability)),
             evidence,
-            ranking: weighed.iter().take(RANKING_MAX).map(Weighed::candidate).collect(),
+            ranking: weighed.iter().take(RANKING_MAX).map(ScoredCause::candidate).collect(),
             documents: Vec::new(),
             reasoner: "evidence".to_owned(),
             latency_ms: 0.0,
@@ -258,10 +258,10 @@ impl EvidenceEngine {
 
 /// A diagnosis with the data that it is based on.
 #[derive(Clone, Debug)]
-pub(crate) struct Examined {
+pub(crate) struct Analysis {
     pub diagnosis: Diagnosis,
     /// All candidates, most probable first.
-    pub weighed: Vec<Weighed>,
+    pub weighed: Vec<ScoredCause>,
     /// The incident without outdated anomalies.
     pub fresh: Incident,
 }
@@ -273,10 +273,10 @@ impl DiagnosticEngine for EvidenceEngine {
 }
 
 #[allow(clippy::too_many_arguments, reason = "the parts of a diagnosis, put together once")]
-fn found(
+fn build_diagnosis(
     incident: &Incident,
     context: &DiagnosisContext,
-    weighed: &[Weighed],
+    weighed: &[ScoredCause],
     index: usize,
     action: Option<Action>,
     protected: bool,
@@ -285,14 +285,14 @@ fn found(
 ) -> Diagnosis {
     let chosen = &weighed[index];
     let why_not = context.readings.get(&chosen.service).and_then(|readings| obstacle(chosen.cause, readings, object(incident, chosen)));
-    let why_not = why_not.or_else(|| unseen(chosen.cause, &chosen.service, incident, context));
+    let why_not = why_not.or_else(|| manual_rollback_reason(chosen.cause, &chosen.service, incident, context));
     let takes_all = action.as_ref().is_some_and(|action| takes_all_pods(action, context));
     let mut evidence: Vec<_> = chosen.evidence.iter().take(EVIDENCE_MAX - PASSAGES_CITED - 1).cloned().collect();
     let supporting = passages.iter().filter(|p| documents.contains(&p.document)).take(PASSAGES_CITED);
-    evidence.extend(experience(chosen, action.as_ref(), context).map(|post_mortem| Evidence {
+    evidence.extend(find_post_mortem(chosen, action.as_ref(), context).map(|post_mortem| Evidence {
         id: format!("e{}", evidence.len() + 1),
         source: EvidenceSource::Knowledge,
-        text: told(post_mortem),
+        text: describe_post_mortem(post_mortem),
         weight: 0.0,
         at: post_mortem.at,
     }));
@@ -323,14 +323,14 @@ fn found(
     }
 }
 
-fn number(evidence: &mut [Evidence]) {
+fn assign_ids(evidence: &mut [Evidence]) {
     for (index, one) in evidence.iter_mut().enumerate() {
         one.id = format!("e{}", index + 1);
     }
 }
 
 /// Returns the volume claim, certificate or container that the symptom names.
-pub(crate) fn object<'a>(incident: &'a Incident, chosen: &Weighed) -> Option<&'a str> {
+pub(crate) fn object<'a>(incident: &'a Incident, chosen: &ScoredCause) -> Option<&'a str> {
     let symptom = match chosen.cause {
         Cause::DiskFilling => Symptom::DiskFilling,
         Cause::CertificateExpiring => Symptom::CertificateExpiring,
@@ -341,18 +341,18 @@ pub(crate) fn object<'a>(incident: &'a Incident, chosen: &Weighed) -> Option<&'a
 }
 
 /// Returns search terms for the cause and its remedy.
-fn name(chosen: &Weighed, action: Option<&Action>) -> Vec<String> {
+fn cause_terms(chosen: &ScoredCause, action: Option<&Action>) -> Vec<String> {
     let mut parts = vec![chosen.cause.as_str().replace('_', " "), cause_words(chosen.cause).to_owned()];
     parts.extend(action.map(|a| a.kind().as_str().replace('_', " ")));
     parts
 }
 
 /// Returns the query for the knowledge base: the cause, its remedy and the symptoms.
-pub(crate) fn query(incident: &Incident, chosen: &Weighed, action: Option<&Action>) -> String {
-    let mut parts = name(chosen, action);
+pub(crate) fn query(incident: &Incident, chosen: &ScoredCause, action: Option<&Action>) -> String {
+    let mut parts = cause_terms(chosen, action);
     parts.extend(incident.symptoms_of(&chosen.service).into_iter().map(|s| words(s).to_owned()));
     // The text of an alert contains the description of its rule and the name of its runbook.
     let alerts = incident.anomalies.iter().filter(|a| a.service == chosen.service && a.alert_level().is_some());
-    parts.extend(alerts.take(ALERTS_ASKED).map(|a| a.series.clone()));
+    parts.extend(alerts.take(QUERY_ALERTS_MAX).map(|a| a.series.clone()));
     parts.join(". ")
 }

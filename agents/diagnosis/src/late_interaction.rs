@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of a query's tokens that are compared, rarest first. More tokens cost time and do
 /// not improve the results.
-const ASKED_MAX: usize = 32;
+const QUERY_TOKENS_MAX: usize = 32;
 
 /// The tokens of every passage, and how many passages contain each token.
 pub struct LateInteraction {
@@ -15,7 +15,7 @@ pub struct LateInteraction {
 }
 
 /// The tokens of a query that are compared, with weights that add up to 1.
-pub struct Asked {
+pub struct WeightedQuery {
     tokens: TokenVectors,
     weights: Vec<f32>,
 }
@@ -39,25 +39,25 @@ impl LateInteraction {
     }
 
     /// Chooses and weighs the tokens of a query. Returns `None` if it has none.
-    pub fn ask(&self, question: &TokenVectors) -> Option<Asked> {
+    pub fn prepare_query(&self, question: &TokenVectors) -> Option<WeightedQuery> {
         let mut rarest: Vec<(f32, usize)> = question.tokens().iter().map(|token| self.rarity(*token)).zip(0..).collect();
         rarest.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
-        rarest.truncate(ASKED_MAX);
+        rarest.truncate(QUERY_TOKENS_MAX);
         let all: f32 = rarest.iter().map(|(rarity, _)| rarity).sum();
         let places: Vec<_> = rarest.iter().map(|(_, place)| *place).collect();
         let weights = rarest.iter().map(|(rarity, _)| rarity / all).collect();
-        (all > 0.0).then(|| Asked { tokens: question.only(&places), weights })
+        (all > 0.0).then(|| WeightedQuery { tokens: question.only(&places), weights })
     }
 
     /// Returns for each token of the query the cosine (-1 to 1) of the most similar token in a
     /// passage. For a passage without tokens, all values are -1.
-    pub fn nearest(&self, asked: &Asked, passage: usize) -> Vec<f32> {
-        let nearest = self.passages.get(passage).map(|tokens| asked.tokens.nearest_in(tokens)).unwrap_or_default();
-        if nearest.is_empty() { vec![-1.0; asked.weights.len()] } else { nearest }
+    pub fn nearest(&self, query: &WeightedQuery, passage: usize) -> Vec<f32> {
+        let nearest = self.passages.get(passage).map(|tokens| query.tokens.nearest_in(tokens)).unwrap_or_default();
+        if nearest.is_empty() { vec![-1.0; query.weights.len()] } else { nearest }
     }
 }
 
-impl Asked {
+impl WeightedQuery {
     /// Returns the weighted mean of these cosines, -1 to 1.
     pub fn score(&self, nearest: &[f32]) -> f64 {
         self.weights.iter().zip(nearest).map(|(weight, near)| f64::from(weight * near)).sum()
@@ -77,20 +77,20 @@ mod tests {
     #[test]
     fn a_rare_token_counts_more_than_a_frequent_one() {
         let late = LateInteraction::new(["pod memory", "pod disk", "pod network", ""].map(tokens).to_vec());
-        let asked = late.ask(&tokens("pod disk")).unwrap();
-        let score = |passage| asked.score(&late.nearest(&asked, passage));
+        let query = late.prepare_query(&tokens("pod disk")).unwrap();
+        let score = |passage| query.score(&late.nearest(&query, passage));
         assert!((score(1) - 1.0).abs() < 0.01, "{}", score(1));
         assert!(score(0) < 0.5 && score(0) > 0.0, "{}", score(0));
-        assert!((score(3) + 1.0).abs() < 1e-6 && (score(99) + 1.0).abs() < 1e-6, "nothing is as far as can be");
-        assert!(late.ask(&tokens("")).is_none());
+        assert!((score(3) + 1.0).abs() < 1e-6 && (score(99) + 1.0).abs() < 1e-6, "an empty or missing passage scores -1");
+        assert!(late.prepare_query(&tokens("")).is_none());
     }
 
     #[test]
-    fn of_a_long_question_the_rarest_tokens_are_compared() {
+    fn long_query_uses_rarest_tokens() {
         let late = LateInteraction::new(vec![tokens("pod"); 3]);
-        let long: String = (0..2 * ASKED_MAX).map(|n| format!("pod w{n} ")).collect();
-        let asked = late.ask(&tokens(&long)).unwrap();
-        assert_eq!(asked.tokens.len(), ASKED_MAX);
-        assert!(!asked.tokens.tokens().contains(&tokens("pod").tokens()[0]));
+        let long: String = (0..2 * QUERY_TOKENS_MAX).map(|n| format!("pod w{n} ")).collect();
+        let query = late.prepare_query(&tokens(&long)).unwrap();
+        assert_eq!(query.tokens.len(), QUERY_TOKENS_MAX);
+        assert!(!query.tokens.tokens().contains(&tokens("pod").tokens()[0]));
     }
 }

@@ -2,14 +2,14 @@
 
 use picket_core::knowledge::Document;
 
-macro_rules! shelf {
+macro_rules! embed_documents {
     ($($id:literal),* $(,)?) => {
         /// Id and text of every document.
-        const SHELF: &[(&str, &str)] = &[$(($id, include_str!(concat!("../runbooks/", $id, ".md")))),*];
+        const DOCUMENTS: &[(&str, &str)] = &[$(($id, include_str!(concat!("../runbooks/", $id, ".md")))),*];
     };
 }
 
-shelf![
+embed_documents![
     "bad-deployment",
     "certificate-expiring",
     "connection-pool-exhausted",
@@ -54,5 +54,5 @@ shelf![
 /// happen in a tested build.
 #[must_use]
 pub fn shipped() -> Vec<Document> {
-    SHELF.iter().map(|(id, text)| crate::parse_document(id, text).expect("shipped documents are parsed by a test")).collect()
+    DOCUMENTS.iter().map(|(id, text)| crate::parse_document(id, text).expect("shipped documents are parsed by a test")).collect()
 }

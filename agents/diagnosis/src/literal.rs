@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_told_apart_by_their_form() {
+    fn classifies_words_by_form() {
         for word in ["65%", ">=65%", "15m", "0.05s", "24h", "99th", "v1.8.2", "-5", "10,000", "7.0", "9000", ">10ms", "500m"] {
             assert!(is_number(word) && !is_instance(word), "{word}");
         }
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn punctuation_around_a_word_is_no_part_of_it() {
+    fn strips_surrounding_punctuation() {
         let text = "The pod (`cart-0`), has \"85%\" left: see https://x.y/z. Really?";
         assert_eq!(words(text).collect::<Vec<_>>(), ["The", "pod", "cart-0", "has", "85%", "left", "see", "https://x.y/z", "Really"]);
         assert_eq!(words(" ... -- ").collect::<Vec<_>>(), ["--"]);

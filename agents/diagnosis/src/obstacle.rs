@@ -7,10 +7,10 @@ use picket_core::precondition::MEMORY_MIN_BYTES;
 
 const MIB: f64 = 1_048_576.0;
 /// Two readings of a memory limit count as equal if their relative difference is at most this.
-const SAME: f64 = 0.01;
+const LIMIT_TOLERANCE: f64 = 0.01;
 
 /// Returns the container that was killed for memory: the one that the symptom names, or else the only one with a memory limit.
-pub(crate) fn killed<'a>(readings: &'a Readings, named: Option<&str>) -> Option<&'a ContainerReading> {
+pub(crate) fn killed_container<'a>(readings: &'a Readings, named: Option<&str>) -> Option<&'a ContainerReading> {
     if let Some(named) = named {
         return readings.containers.iter().find(|container| container.name == named);
     }
@@ -22,17 +22,17 @@ pub(crate) fn killed<'a>(readings: &'a Readings, named: Option<&str>) -> Option<
 /// nothing" to the text.
 pub(crate) fn obstacle(cause: Cause, readings: &Readings, named: Option<&str>) -> Option<String> {
     match cause {
-        Cause::MemoryLimitTooLow if !readings.containers.is_empty() && killed(readings, named).is_none() => {
-            Some("it has several containers, and nothing says which one was killed".to_owned())
+        Cause::MemoryLimitTooLow if !readings.containers.is_empty() && killed_container(readings, named).is_none() => {
+            Some("it has several containers, and it is unknown which one was killed".to_owned())
         }
         Cause::OverRequested if !readings.containers.is_empty() => {
             Some("it has several containers, and what each of them uses is not known".to_owned())
         }
         Cause::MemoryLimitTooLow => {
-            let killed = killed(readings, named);
+            let killed = killed_container(readings, named);
             let limit =
                 killed.map_or(readings.memory_limit_bytes, |container| container.memory_limit_bytes).filter(|limit| *limit > 0.0)?;
-            slip(limit)
+            mistyped_limit(limit)
                 .or_else(|| readings.memory_limit_in_pods_bytes.filter(|_| killed.is_none()).and_then(|given| rewritten(limit, given)))
         }
         _ => None,
@@ -40,19 +40,19 @@ pub(crate) fn obstacle(cause: Cause, readings: &Readings, named: Option<&str>) -
 }
 
 /// Describes a memory limit that is too small for any container to start, which suggests a mistyped unit.
-fn slip(limit: f64) -> Option<String> {
+fn mistyped_limit(limit: f64) -> Option<String> {
     if limit >= MEMORY_MIN_BYTES as f64 {
         return None;
     }
     let (number, unit) = if limit < 1.0 { (limit * 1000.0, "m") } else { (limit, "") };
     let meant = if number < 10_000.0 { format!(": {number:.0}M or {number:.0}Mi was probably meant") } else { String::new() };
-    Some(format!("its memory limit of {number:.0}{unit} is {limit} bytes, a slip of the pen{meant}"))
+    Some(format!("its memory limit of {number:.0}{unit} is {limit} bytes, which looks like a typo{meant}"))
 }
 
 fn rewritten(limit: f64, given: f64) -> Option<String> {
-    ((given - limit).abs() > SAME * limit).then(|| {
+    ((given - limit).abs() > LIMIT_TOLERANCE * limit).then(|| {
         let (given, limit) = (given / MIB, limit / MIB);
-        format!("its pods have a memory limit of {given:.0} MiB where the workload says {limit:.0} MiB: something rewrites it on the way")
+        format!("its pods have a memory limit of {given:.0} MiB but the workload specifies {limit:.0} MiB: something overrides the limit")
     })
 }
 
@@ -71,16 +71,16 @@ mod tests {
     use super::*;
     use picket_core::ports::ContainerRole;
 
-    fn told(readings: &Readings, named: Option<&str>) -> String {
+    fn obstacle_text(readings: &Readings, named: Option<&str>) -> String {
         obstacle(Cause::MemoryLimitTooLow, readings, named).unwrap_or_default()
     }
 
     #[test]
-    fn a_limit_of_half_a_byte_is_a_slip() {
+    fn reports_tiny_limit_as_typo() {
         let limit = |bytes: f64| Readings { memory_limit_bytes: Some(bytes), ..Readings::default() };
-        assert_eq!(told(&limit(0.5), None), "its memory limit of 500m is 0.5 bytes, a slip of the pen: 500M or 500Mi was probably meant");
-        assert!(told(&limit(512.0), None).contains("512Mi was probably meant"));
-        assert_eq!(told(&limit(64.0 * MIB), None), "");
+        assert_eq!(obstacle_text(&limit(0.5), None), "its memory limit of 500m is 0.5 bytes, which looks like a typo: 500M or 500Mi was probably meant");
+        assert!(obstacle_text(&limit(512.0), None).contains("512Mi was probably meant"));
+        assert_eq!(obstacle_text(&limit(64.0 * MIB), None), "");
     }
 
     #[test]
@@ -90,12 +90,12 @@ mod tests {
             memory_limit_in_pods_bytes: Some(mib * MIB),
             ..Readings::default()
         };
-        assert!(told(&pods(16.0), None).starts_with("its pods have a memory limit of 16 MiB where the workload says 256 MiB"));
-        assert_eq!(told(&pods(256.0), None), "");
+        assert!(obstacle_text(&pods(16.0), None).starts_with("its pods have a memory limit of 16 MiB but the workload specifies 256 MiB"));
+        assert_eq!(obstacle_text(&pods(256.0), None), "");
     }
 
     #[test]
-    fn of_several_containers_the_killed_one_must_be_known() {
+    fn needs_to_know_killed_container() {
         let container = |name: &str, limit: Option<f64>| ContainerReading {
             name: name.to_owned(),
             role: ContainerRole::Main,
@@ -105,9 +105,9 @@ mod tests {
             containers: vec![container("proxy", proxy), container("cart", Some(256.0))],
             ..Readings::default()
         };
-        assert!(told(&with(Some(64.0)), None).contains("nothing says which one"));
-        assert_eq!(told(&with(Some(64.0)), Some("proxy")), "");
-        assert!(told(&with(Some(64.0)), Some("other")).contains("nothing says which one"));
-        assert_eq!(killed(&with(None), None).unwrap().name, "cart", "without a limit none is killed for it");
+        assert!(obstacle_text(&with(Some(64.0)), None).contains("it is unknown which one"));
+        assert_eq!(obstacle_text(&with(Some(64.0)), Some("proxy")), "");
+        assert!(obstacle_text(&with(Some(64.0)), Some("other")).contains("it is unknown which one"));
+        assert_eq!(killed_container(&with(None), None).unwrap().name, "cart", "without a limit none is killed for it");
     }
 }

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headings_cut_and_comments_in_code_do_not() {
+    fn splits_at_headings_outside_code() {
         let text =
             format!("Before.\n\n# First\n\nOne.\n\n```sh\n# a comment\nls\n```\n\n## Second\n\n{0}\n\n{0}\n\n## Empty\n", "x".repeat(700));
         let document = Document { id: "d".into(), title: "Title".into(), cause: None, remedies: Vec::new(), text };

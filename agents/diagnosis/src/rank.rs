@@ -5,8 +5,8 @@
 //! calls another slow one is probably its victim. Services that deviated first or were changed
 //! shortly before get a bonus.
 
-use crate::pace::window_ms;
-use crate::signs::{change_before, own_trouble};
+use crate::intervals::window_ms;
+use crate::signs::{change_before, is_local_symptom};
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
@@ -15,7 +15,7 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Share of a service's score that is passed on to its callees in each round.
-const CARRIED: f64 = 0.7;
+const DAMPING: f64 = 0.7;
 /// Number of rounds; longer than any realistic chain of calls.
 const ROUNDS: usize = 12;
 /// Higher scores, in standard deviations, are cut to this value.
@@ -74,11 +74,11 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
                 continue;
             }
             for target in targets {
-                *next.entry(target).or_default() += CARRIED * scores[caller] * own[target] / total;
+                *next.entry(target).or_default() += DAMPING * scores[caller] * own[target] / total;
             }
         }
         // In a cycle of calls, the scores feed each other, but they stay
-        // bounded because CARRIED < 1.
+        // bounded because DAMPING < 1.
         scores = next;
     }
     let earliest = onset.values().min().copied();
@@ -119,7 +119,7 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
 fn weight(symptom: Symptom) -> f64 {
     match symptom {
         Symptom::DependencyLatencyHigh | Symptom::DependencyErrorsHigh | Symptom::TrafficLow | Symptom::ErrorLogsHigh => VICTIM_WEIGHT,
-        _ if own_trouble(symptom) => 1.0,
+        _ if is_local_symptom(symptom) => 1.0,
         _ => SHARED_WEIGHT,
     }
 }

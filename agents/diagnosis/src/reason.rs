@@ -2,7 +2,7 @@
 //! catalogue against an unknown cause.
 
 use crate::rank::RankedService;
-use crate::signs::{Observed, Observer, Sign, callees_of, callers_of, standing, words};
+use crate::signs::{Observation, Observer, Sign, callees_of, callers_of, is_standalone, words};
 use crate::weights::{self, Profile, profile};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
@@ -17,11 +17,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// would only take more time.
 const SERVICES_MAX: usize = 24;
 /// Smaller contributions are not listed as evidence.
-const WORTH_SAYING: f64 = 0.1;
+const EVIDENCE_WEIGHT_MIN: f64 = 0.1;
 
 /// A cause on a service, with all its evidence.
 #[derive(Clone, Debug)]
-pub struct Weighed {
+pub struct ScoredCause {
     pub cause: Cause,
     pub service: ServiceId,
     /// Log-odds against an unknown cause.
@@ -36,7 +36,7 @@ pub struct Weighed {
     pub key: BTreeSet<(ServiceId, Symptom)>,
 }
 
-impl Weighed {
+impl ScoredCause {
     /// Returns the entry for the ranking in a diagnosis.
     #[must_use]
     pub fn candidate(&self) -> Candidate {
@@ -61,14 +61,14 @@ impl Weighed {
 /// Weighs every cause on every ranked service and returns them, most probable first. Causes that
 /// are far less probable than an unknown one are left out.
 #[must_use]
-pub fn weigh(incident: &Incident, context: &DiagnosisContext, ranked: &[RankedService]) -> Vec<Weighed> {
+pub fn weigh(incident: &Incident, context: &DiagnosisContext, ranked: &[RankedService]) -> Vec<ScoredCause> {
     let shown: BTreeSet<(&ServiceId, Symptom)> = incident.anomalies.iter().map(|a| (&a.service, a.symptom)).collect();
     let mut weighed = Vec::new();
     let mut reach = BTreeMap::new();
     for place in ranked.iter().take(SERVICES_MAX) {
         let service = &place.service;
         let observer = Observer::new(service, incident, context);
-        let mut answers: BTreeMap<Sign, Observed> = BTreeMap::new();
+        let mut answers: BTreeMap<Sign, Observation> = BTreeMap::new();
         let near = Reach {
             callers: callers_of(service, incident, context),
             callees: callees_of(service, incident, context),
@@ -113,11 +113,11 @@ fn weigh_one<'a>(
     cause: Cause,
     place: &'a RankedService,
     observer: &Observer<'a>,
-    answers: &mut BTreeMap<Sign, Observed>,
+    answers: &mut BTreeMap<Sign, Observation>,
     shown: &BTreeSet<(&ServiceId, Symptom)>,
     near: &Reach,
     context: &DiagnosisContext,
-) -> Option<Weighed> {
+) -> Option<ScoredCause> {
     let service = &place.service;
     let profile = profile(cause);
     let mut answer = |sign: Sign| answers.entry(sign).or_insert_with(|| observer.observe(sign)).clone();
@@ -125,7 +125,7 @@ fn weigh_one<'a>(
     let mut evidence = Vec::new();
     let mut add = |weight: f64, text: String, source: EvidenceSource, at| {
         score += weight;
-        if weight.abs() >= WORTH_SAYING {
+        if weight.abs() >= EVIDENCE_WEIGHT_MIN {
             evidence.push(Evidence { id: String::new(), source, text, weight, at });
         }
     };
@@ -159,7 +159,7 @@ fn weigh_one<'a>(
     }
     let key = key_symptoms(profile, service, shown);
     evidence.sort_by(|a, b| b.weight.abs().total_cmp(&a.weight.abs()));
-    Some(Weighed { cause, service: service.clone(), score, probability: 0.0, rival: None, evidence, key })
+    Some(ScoredCause { cause, service: service.clone(), score, probability: 0.0, rival: None, evidence, key })
 }
 
 fn key_symptoms(profile: &Profile, service: &ServiceId, shown: &BTreeSet<(&ServiceId, Symptom)>) -> BTreeSet<(ServiceId, Symptom)> {
@@ -203,7 +203,7 @@ fn unexplained(
     let mut left = weights::UNEXPLAINED_MAX;
     let mut found = Vec::new();
     let mut services = BTreeSet::new();
-    for (at, symptom) in shown.iter().filter(|(_, s)| !standing(*s)) {
+    for (at, symptom) in shown.iter().filter(|(_, s)| !is_standalone(*s)) {
         if explains(cause, service, near, at, *symptom) || (*at != service && !services.insert(*at)) {
             continue;
         }
@@ -221,7 +221,7 @@ fn unexplained(
 
 /// Returns true if the two causes exclude each other. Faults may overlap, and causes with different
 /// symptoms can both be true, so only rivals share the odds.
-fn rivals(a: &Weighed, b: &Weighed, reach: &BTreeMap<ServiceId, Reach>) -> bool {
+fn rivals(a: &ScoredCause, b: &ScoredCause, reach: &BTreeMap<ServiceId, Reach>) -> bool {
     if profile(a.cause).standalone || profile(b.cause).standalone {
         return false;
     }
@@ -232,7 +232,7 @@ fn rivals(a: &Weighed, b: &Weighed, reach: &BTreeMap<ServiceId, Reach>) -> bool 
     if a.cause == Cause::LoadSurge && b.cause == Cause::LoadSurge {
         return false;
     }
-    let covers = |x: &Weighed, y: &Weighed| {
+    let covers = |x: &ScoredCause, y: &ScoredCause| {
         reach
             .get(&x.service)
             .is_some_and(|near| !y.key.is_empty() && y.key.iter().all(|(at, symptom)| explains(x.cause, &x.service, near, at, *symptom)))
@@ -242,7 +242,7 @@ fn rivals(a: &Weighed, b: &Weighed, reach: &BTreeMap<ServiceId, Reach>) -> bool 
 
 /// Returns a cause's share of the odds among its rivals and the unknown cause, and the
 /// share of its strongest rival.
-fn shares(index: usize, all: &[Weighed], reach: &BTreeMap<ServiceId, Reach>) -> (f64, Option<(Cause, f64)>) {
+fn shares(index: usize, all: &[ScoredCause], reach: &BTreeMap<ServiceId, Reach>) -> (f64, Option<(Cause, f64)>) {
     let odds = |score: f64| (score / weights::TEMPERATURE).exp();
     let own = &all[index];
     let mut others = 0.0;

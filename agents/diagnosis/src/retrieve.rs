@@ -3,7 +3,7 @@
 //! the best passages again.
 
 use crate::bm25::Bm25;
-use crate::meaning::{Meaning, Owners, normalised_some};
+use crate::semantic_index::{SemanticIndex, Owners, normalised_some};
 use crate::passages::{Chunk, cut};
 use crate::team::{FoundPassage, ShortVector, TeamLibrary};
 use picket_core::ids::DocumentId;
@@ -21,11 +21,11 @@ const PASSAGES_PER_DOCUMENT_MAX: usize = 2;
 const RERANKED_MAX: usize = 24;
 
 /// Compares the query with single passages.
-enum Nearness {
+enum PassageIndex {
     /// By their words, if there is no embedder.
     Words(Bm25),
     /// By the embeddings of the passages and their tokens.
-    Meaning(Meaning),
+    Semantic(SemanticIndex),
 }
 
 /// The documents of the knowledge base with their search index.
@@ -37,7 +37,7 @@ pub struct Retriever {
     owners: Vec<usize>,
     /// Covers whole documents, because the words of an alert are spread over several sections.
     words: Bm25,
-    nearness: Nearness,
+    passage_index: PassageIndex,
     scorer: Option<Arc<dyn PairScorer>>,
     team: Option<Arc<dyn TeamLibrary>>,
 }
@@ -47,7 +47,7 @@ impl std::fmt::Debug for Retriever {
         f.debug_struct("Retriever")
             .field("documents", &self.documents.len())
             .field("passages", &self.chunks.len())
-            .field("embedded", &matches!(self.nearness, Nearness::Meaning(_)))
+            .field("embedded", &matches!(self.passage_index, PassageIndex::Semantic(_)))
             .field("reranked", &self.scorer.is_some())
             .finish()
     }
@@ -72,12 +72,12 @@ impl Retriever {
         let texts: Vec<_> = chunks.iter().map(|chunk| chunk.indexed(&documents[chunk.document])).collect();
         let whole: Vec<_> = documents.iter().map(|document| format!("{}\n{}", document.title, document.text)).collect();
         let words = Bm25::new(whole.iter().map(String::as_str));
-        let nearness = match embedder {
-            None => Nearness::Words(Bm25::new(texts.iter().map(String::as_str))),
-            Some(embedder) => Nearness::Meaning(Meaning::new(embedder, &texts)?),
+        let passage_index = match embedder {
+            None => PassageIndex::Words(Bm25::new(texts.iter().map(String::as_str))),
+            Some(embedder) => PassageIndex::Semantic(SemanticIndex::new(embedder, &texts)?),
         };
         let owners = chunks.iter().map(|chunk| chunk.document).collect();
-        Ok(Self { documents, by_id, chunks, owners, words, nearness, scorer: None, team: None })
+        Ok(Self { documents, by_id, chunks, owners, words, passage_index, scorer: None, team: None })
     }
 
     /// Sets a scorer that reads the best passages of each search together with the query.
@@ -121,13 +121,13 @@ impl Retriever {
         }
         let of_documents = self.words.scores(&query);
         let words = normalised(&of_documents);
-        let (mut scores, embedding, near) = match &self.nearness {
-            Nearness::Meaning(meaning) => {
-                let asked = meaning.ask(&query)?;
+        let (mut scores, embedding, near) = match &self.passage_index {
+            PassageIndex::Semantic(semantic_index) => {
+                let asked = semantic_index.embed_query(&query)?;
                 let owners = Owners { of: &self.owners, documents: self.documents.len() };
-                (meaning.scores(&asked, &words, &owners), Some(ShortVector::of(&asked.whole)), meaning.scale(&asked))
+                (semantic_index.scores(&asked, &words, &owners), Some(ShortVector::of(&asked.whole)), semantic_index.scale(&asked))
             }
-            Nearness::Words(passages) => {
+            PassageIndex::Words(passages) => {
                 let of_passages = passages.scores(&query);
                 let near = normalised(&of_passages);
                 (self.owners.iter().zip(near).map(|(document, near)| words[*document] + near).collect(), None, scale(&of_passages))
@@ -157,10 +157,10 @@ impl Retriever {
     fn score_of(&self, found: &FoundPassage, query: &str, asked: Option<&ShortVector>, of_documents: (f64, f64), near: (f64, f64)) -> f64 {
         let text = found.passage.indexed(&found.title);
         let words = on_scale(self.words.score_of(query, &text), of_documents);
-        match (&self.nearness, asked.zip(found.passage.embedding.as_ref())) {
-            (Nearness::Words(passages), _) => words + on_scale(passages.score_of(query, &text), near),
-            (Nearness::Meaning(_), Some((asked, own))) => words + 2.0 * on_scale(own.cosine(asked), near),
-            (Nearness::Meaning(_), None) => words,
+        match (&self.passage_index, asked.zip(found.passage.embedding.as_ref())) {
+            (PassageIndex::Words(passages), _) => words + on_scale(passages.score_of(query, &text), near),
+            (PassageIndex::Semantic(_), Some((asked, own))) => words + 2.0 * on_scale(own.cosine(asked), near),
+            (PassageIndex::Semantic(_), None) => words,
         }
     }
 
@@ -174,14 +174,14 @@ impl Retriever {
         };
         let texts: Vec<_> = read.iter().map(text).collect();
         let texts: Vec<_> = texts.iter().map(String::as_str).collect();
-        let said = scorer.score(query, &texts)?;
-        if said.len() != read.len() || !said.iter().all(|score| score.is_finite()) {
-            let why = format!("{} scores for {} passages, or one that is no number", said.len(), read.len());
+        let pair_scores = scorer.score(query, &texts)?;
+        if pair_scores.len() != read.len() || !pair_scores.iter().all(|score| score.is_finite()) {
+            let why = format!("{} scores for {} passages, or a score that is not finite", pair_scores.len(), read.len());
             return Err(PortError::Damaged { what: "the scorer's answer".to_owned(), why });
         }
-        let mut voices = vec![None; scores.len()];
-        read.iter().zip(said).for_each(|(number, score)| voices[*number] = Some(f64::from(score)));
-        scores.iter_mut().zip(normalised_some(&voices)).for_each(|(score, voice)| *score += voice);
+        let mut reranked = vec![None; scores.len()];
+        read.iter().zip(pair_scores).for_each(|(number, score)| reranked[*number] = Some(f64::from(score)));
+        scores.iter_mut().zip(normalised_some(&reranked)).for_each(|(score, bonus)| *score += bonus);
         Ok(())
     }
 
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scorer_reads_the_best_passages_once_and_moves_what_it_prefers_up() {
+    fn reranker_promotes_preferred_passages() {
         let query = "memory limit of a container exceeded";
         let plain = Retriever::new(shipped(), None).unwrap().search(query, 5).unwrap();
         // Take a passage from another document and a word in it that the best
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scorer_that_finds_all_alike_changes_nothing_and_one_without_numbers_is_refused() {
+    fn equal_scores_keep_order_and_nan_is_rejected() {
         let query = "disk is almost full";
         let plain = Retriever::new(shipped(), None).unwrap().search(query, 8).unwrap();
         let scorer = |nan| Arc::new(Scripted { word: "\u{1}", nan, asked: Mutex::default() });

@@ -1,6 +1,6 @@
 //! Writes the sentence that summarises a diagnosis for people.
 
-use crate::reason::{Weighed, cause_words};
+use crate::reason::{ScoredCause, cause_words};
 use crate::signs::words;
 use picket_core::action::Action;
 use picket_core::anomaly::Symptom;
@@ -14,7 +14,7 @@ use picket_core::incident::Incident;
 #[must_use]
 pub fn found(
     incident: &Incident,
-    chosen: &Weighed,
+    chosen: &ScoredCause,
     action: Option<&Action>,
     protected: bool,
     why_not: Option<&str>,
@@ -34,8 +34,8 @@ pub fn found(
         Some(action) => format!("I propose to {}", action.sentence()),
         None if protected => "picket may not touch it, so I leave it to its owners".to_owned(),
         None if why_not.is_some() => format!("{}, so I change nothing", why_not.unwrap_or_default()),
-        None if chosen.cause.remedies().is_empty() => format!("the remedy lies with {}, so I change nothing", chosen.service.name),
-        None => "I lack the figures that the remedy is computed from, so I change nothing".to_owned(),
+        None if chosen.cause.remedies().is_empty() => format!("the problem must be fixed in {}, so I change nothing", chosen.service.name),
+        None => "the readings needed to compute a remedy are missing, so I change nothing".to_owned(),
     };
     let (subject, harm) = harm(incident, &chosen.service);
     let reasons = reasons.join("; ");
@@ -45,21 +45,21 @@ pub fn found(
 /// Removes the service's name and the figures from a piece of evidence: the sentence already has
 /// the name, and the evidence lists the figures.
 fn plain(evidence: &str, service: &str) -> String {
-    let said = evidence.strip_prefix(&format!("{service}: ")).unwrap_or(evidence);
-    said.split(" (").next().unwrap_or(said).to_owned()
+    let text = evidence.strip_prefix(&format!("{service}: ")).unwrap_or(evidence);
+    text.split(" (").next().unwrap_or(text).to_owned()
 }
 
 /// Returns the sentence for an abstention. It says what was seen and why picket changes nothing.
 #[must_use]
-pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&Weighed>) -> String {
+pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&ScoredCause>) -> String {
     if let Abstention::TooEarly { why } = why {
         return format!("{} has had no requests so far: {why}.", incident.service.name);
     }
     let (subject, harm) = harm(incident, &incident.service);
-    let best = best.map(|b| format!("{} of {} comes nearest with {:.0} %", cause_words(b.cause), b.service.name, b.probability * 100.0));
+    let best = best.map(|b| format!("{} on {} is the best candidate at {:.0} %", cause_words(b.cause), b.service.name, b.probability * 100.0));
     let reason = match why {
         Abstention::UnknownCause => {
-            format!("nothing in the catalogue explains it{}; a person should look", best.map(|b| format!(" ({b})")).unwrap_or_default())
+            format!("nothing in the catalogue explains it{}; an operator should investigate", best.map(|b| format!(" ({b})")).unwrap_or_default())
         }
         Abstention::LowConfidence { percent } => {
             format!("{} and {percent} % is not sure enough", best.unwrap_or_else(|| "no cause stands out".to_owned()))
@@ -67,7 +67,7 @@ pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&Weighed>) 
         Abstention::Ambiguous { between: [a, b] } if a == b => format!("{} could lie in more than one service", cause_words(*a)),
         Abstention::Ambiguous { between: [a, b] } => format!("{} and {} explain it about as well", cause_words(*a), cause_words(*b)),
         Abstention::Contradicted { why } => format!("the best explanation is contradicted: {why}"),
-        Abstention::SelfHealing { why } => format!("it passes by itself: {why}"),
+        Abstention::SelfHealing { why } => format!("it may resolve by itself: {why}"),
         Abstention::Stale => "the evidence is too old to act on".to_owned(),
         Abstention::AwaitingOpinion => "models are being asked about what I found".to_owned(),
         Abstention::TooEarly { why } => why.clone(),

@@ -1,8 +1,8 @@
 //! Signs: yes-or-no questions about a service in an incident. Each answer has a sentence and a source.
 
-use crate::pace::{container_window_ms, window_ms};
+use crate::intervals::{container_window_ms, window_ms};
 pub use crate::reach::{callees_of, callers_of};
-pub use crate::words::{figures, watched, words};
+pub use crate::words::{figures, describe_idle_time, words};
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::ServiceId;
@@ -39,9 +39,9 @@ pub const SUSTAINED_REPORTS: i64 = 8;
 const SPREAD_MS: i64 = 90_000;
 /// Number of such services, without the candidate.
 const SPREAD_SERVICES: usize = 2;
-/// At this multiple of the usual traffic it counts as high; a surge is over below `TRAFFIC_EBBED`.
+/// At this multiple of the usual traffic it counts as high; a surge is over below `TRAFFIC_NORMAL`.
 const TRAFFIC_ABOVE: f64 = 1.5;
-const TRAFFIC_EBBED: f64 = 1.2;
+const TRAFFIC_NORMAL: f64 = 1.2;
 /// From this share of its limit on, CPU use counts as near the limit; below `CPU_MODEST` it is low.
 const CPU_NEAR: f64 = 0.8;
 const CPU_MODEST: f64 = 0.6;
@@ -50,7 +50,7 @@ const AT_LIMIT: f64 = 0.9;
 /// With fewer requests per second, a service counts as unused.
 const NO_TRAFFIC: f64 = 0.01;
 /// Minimum score of a serious security finding (direct signals score 10).
-pub(crate) const GRAVE: f64 = 5.0;
+pub(crate) const SERIOUS_FINDING_SCORE: f64 = 5.0;
 
 /// A question about one service.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -64,14 +64,14 @@ pub enum Sign {
     CallersSlow,
     /// It has no metrics of its own requests.
     Unmeasured,
-    /// Its requests wait for a connection. If it has no connection pool, this shows only in a CPU that does less than usual.
+    /// Its requests wait for a connection. Without pool metrics, only unusually low CPU usage shows this.
     RequestsWait,
     /// Only pods on one node have exhausted their connection pools.
     OneNodeOnly,
     /// A service that it calls has a problem.
-    CalleeTroubled,
+    CalleeUnhealthy,
     /// It has a problem with its own memory, CPU, pods, connection pools or disks.
-    OwnResourceTrouble,
+    OwnResourceProblem,
     /// It is a workload of the fleet.
     KnownPeer,
     /// It had a rollout within two minutes before its first harm.
@@ -100,12 +100,12 @@ pub enum Sign {
     /// Several unrelated services deviated at the same time without a reason of their own.
     SpreadUnrelated,
     /// A security sensor reported a serious finding.
-    GraveFinding,
+    SeriousFinding,
 }
 
 /// The answer to a question.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Observed {
+pub struct Observation {
     /// `None` if there are no data to decide it.
     pub present: Option<bool>,
     /// The answer as a sentence.
@@ -117,7 +117,7 @@ pub struct Observed {
 
 /// Returns true for symptoms of a problem in the service itself and not in what it calls.
 #[must_use]
-pub const fn own_trouble(symptom: Symptom) -> bool {
+pub const fn is_local_symptom(symptom: Symptom) -> bool {
     matches!(
         symptom,
         Symptom::OomKilled
@@ -139,7 +139,7 @@ pub const fn own_trouble(symptom: Symptom) -> bool {
 
 /// Returns true for symptoms that have their own sensor and do not show when an incident began.
 #[must_use]
-pub const fn standing(symptom: Symptom) -> bool {
+pub const fn is_standalone(symptom: Symptom) -> bool {
     matches!(
         symptom,
         Symptom::DiskFilling
@@ -169,7 +169,7 @@ pub fn change_before<'a>(
         .iter()
         .filter(|c| &c.service == service && c.kind == kind)
         .filter(|c| within_ms.contains(&first.since_ms(c.at)))
-        .filter(|c| kind == ChangeKind::Picket || !(by_picket(c, context) || taken_back(c, first, context)))
+        .filter(|c| kind == ChangeKind::Picket || !(by_picket(c, context) || was_rolled_back(c, first, context)))
         .max_by_key(|c| c.at)
 }
 
@@ -185,7 +185,7 @@ fn by_picket(change: &ChangeEvent, context: &DiagnosisContext) -> bool {
 }
 
 /// Returns true if picket has rolled this release back since, so that it cannot be the cause.
-fn taken_back(change: &ChangeEvent, first: Timestamp, context: &DiagnosisContext) -> bool {
+fn was_rolled_back(change: &ChangeEvent, first: Timestamp, context: &DiagnosisContext) -> bool {
     context
         .changes
         .iter()
@@ -226,7 +226,7 @@ impl<'a> Observer<'a> {
         self.on(self.service).filter(|a| a.symptom == symptom && a.is_established()).min_by_key(|a| a.onset)
     }
 
-    fn pointed_at(&self, slow_only: bool) -> Option<&'a Anomaly> {
+    fn caller_anomaly(&self, slow_only: bool) -> Option<&'a Anomaly> {
         let service = self.service;
         self.incident.anomalies.iter().find(move |a| {
             a.peer.as_ref() == Some(service)
@@ -236,7 +236,7 @@ impl<'a> Observer<'a> {
     }
 
     fn degraded(&self) -> Option<&'a Anomaly> {
-        self.own(Symptom::ErrorRateHigh).or_else(|| self.own(Symptom::LatencyHigh)).or_else(|| self.pointed_at(false))
+        self.own(Symptom::ErrorRateHigh).or_else(|| self.own(Symptom::LatencyHigh)).or_else(|| self.caller_anomaly(false))
     }
 
     /// Returns when its first harmful symptom, or its callers' first complaint, began.
@@ -256,7 +256,7 @@ impl<'a> Observer<'a> {
         self.incident
             .anomalies
             .iter()
-            .filter(|a| (&a.service == self.service || a.peer.as_ref() == Some(self.service)) && !standing(a.symptom))
+            .filter(|a| (&a.service == self.service || a.peer.as_ref() == Some(self.service)) && !is_standalone(a.symptom))
             .map(|a| a.onset)
             .min()
     }
@@ -281,7 +281,7 @@ impl<'a> Observer<'a> {
 
     fn traffic_above(&self) -> bool {
         let shown = self.own(Symptom::TrafficHigh).is_some();
-        self.traffic_ratio().map_or(shown, |ratio| ratio >= TRAFFIC_ABOVE || (shown && ratio >= TRAFFIC_EBBED))
+        self.traffic_ratio().map_or(shown, |ratio| ratio >= TRAFFIC_ABOVE || (shown && ratio >= TRAFFIC_NORMAL))
     }
 
     fn cpu(&self) -> Option<f64> {
@@ -309,12 +309,12 @@ impl<'a> Observer<'a> {
             .iter()
             .filter(|other| *other != self.service && !self.related.contains(*other))
             .filter(|other| bad(other).is_some_and(|onset| onset.since_ms(first).abs() <= spread_ms))
-            .filter(|other| !self.on(other).any(|a| own_trouble(a.symptom) && !standing(a.symptom)))
+            .filter(|other| !self.on(other).any(|a| is_local_symptom(a.symptom) && !is_standalone(a.symptom)))
             .filter(|other| {
                 bad(other)
                     .is_none_or(|onset| change_before(other, ChangeKind::Deployment, onset, ROLLOUT_RECENT_MS, self.context).is_none())
             })
-            .filter(|other| !self.context.graph.callees(other).iter().any(|callee| bad_among(callee, self.incident)))
+            .filter(|other| !self.context.graph.callees(other).iter().any(|callee| is_unhealthy(callee, self.incident)))
             .collect()
     }
 
@@ -326,11 +326,11 @@ impl<'a> Observer<'a> {
     }
 
     #[must_use]
-    pub fn observe(&self, sign: Sign) -> Observed {
+    pub fn observe(&self, sign: Sign) -> Observation {
         use EvidenceSource as E;
         let name = &self.service.name;
         let now = self.context.now;
-        let answer = |present: bool, text: String, source: E, at: Option<Timestamp>| Observed {
+        let answer = |present: bool, text: String, source: E, at: Option<Timestamp>| Observation {
             present: Some(present),
             text,
             source: if present { source } else { E::Absence },
@@ -340,10 +340,10 @@ impl<'a> Observer<'a> {
             Some(a) => answer(true, format!("{yes} ({})", figures(a)), E::Anomaly, Some(a.last_seen)),
             None => answer(false, no.to_owned(), E::Absence, None),
         };
-        let said = |yes: bool, source: E, at: Option<Timestamp>, if_yes: String, if_no: String| {
+        let yes_or_no = |yes: bool, source: E, at: Option<Timestamp>, if_yes: String, if_no: String| {
             answer(yes, if yes { if_yes } else { if_no }, source, at)
         };
-        let unread = |what: &str| Observed { present: None, text: format!("no reading of {what} of {name}"), source: E::Absence, at: now };
+        let unread = |what: &str| Observation { present: None, text: format!("no reading of {what} of {name}"), source: E::Absence, at: now };
         match sign {
             Sign::Shows(symptom) => {
                 let words = words(symptom);
@@ -355,16 +355,16 @@ impl<'a> Observer<'a> {
                 &format!("requests to {name} are neither slow nor failing"),
             ),
             Sign::CallersComplain => by(
-                self.pointed_at(false),
+                self.caller_anomaly(false),
                 &format!("services that call {name} see it"),
                 &format!("no service that calls {name} sees slow or failing calls"),
             ),
             Sign::CallersSlow => by(
-                self.pointed_at(true),
+                self.caller_anomaly(true),
                 &format!("services that call {name} wait for it"),
                 &format!("no service that calls {name} waits for it longer than usual"),
             ),
-            Sign::Unmeasured => said(
+            Sign::Unmeasured => yes_or_no(
                 self.readings.is_none_or(|r| r.request_rate.is_none()),
                 E::Graph,
                 None,
@@ -375,7 +375,7 @@ impl<'a> Observer<'a> {
             Sign::OneNodeOnly => {
                 let Some((full, all, node)) = self.readings.and_then(|r| r.pools_full.clone()) else { return unread("pools by pod") };
                 let node_name = node.as_deref().unwrap_or("one node");
-                said(
+                yes_or_no(
                     node.is_some() && full > 0 && full < all,
                     E::Facts,
                     None,
@@ -383,9 +383,9 @@ impl<'a> Observer<'a> {
                     format!("the pods of {name} that are affected are not those of one node"),
                 )
             }
-            Sign::CalleeTroubled => {
+            Sign::CalleeUnhealthy => {
                 let own = self.own(Symptom::DependencyLatencyHigh).or_else(|| self.own(Symptom::DependencyErrorsHigh));
-                let callee = self.callees.iter().find(|callee| bad_among(callee, self.incident));
+                let callee = self.callees.iter().find(|callee| is_unhealthy(callee, self.incident));
                 match (own, callee) {
                     (Some(a), _) => {
                         answer(true, format!("what {name} calls is slow or fails ({})", figures(a)), E::Anomaly, Some(a.last_seen))
@@ -394,12 +394,12 @@ impl<'a> Observer<'a> {
                     (None, None) => answer(false, format!("nothing that {name} calls is in trouble"), E::Graph, None),
                 }
             }
-            Sign::OwnResourceTrouble => by(
-                self.on(self.service).find(|a| own_trouble(a.symptom) && (!standing(a.symptom) || a.symptom == Symptom::DiskFilling)),
+            Sign::OwnResourceProblem => by(
+                self.on(self.service).find(|a| is_local_symptom(a.symptom) && (!is_standalone(a.symptom) || a.symptom == Symptom::DiskFilling)),
                 &format!("{name} has trouble of its own"),
                 &format!("memory, CPU, pods and connections of {name} are as usual"),
             ),
-            Sign::KnownPeer => said(
+            Sign::KnownPeer => yes_or_no(
                 self.known(),
                 E::Graph,
                 None,
@@ -411,13 +411,13 @@ impl<'a> Observer<'a> {
             Sign::MemoryForecast => {
                 let sure = self.memory_ramp_ms().is_some_and(|ms| ms >= self.ramp_ms(SURE_RAMP_MS, SURE_RAMP_REPORTS));
                 let yes = format!("memory of {name} rises towards its limit and does not level off");
-                said(sure, E::Anomaly, None, yes, format!("memory of {name} does not rise for long towards its limit"))
+                yes_or_no(sure, E::Anomaly, None, yes, format!("memory of {name} does not rise for long towards its limit"))
             }
             Sign::MemoryRampLong => {
                 let ramp = self.memory_ramp_ms();
                 let seconds = ramp.unwrap_or(0) / 1000;
                 let long = ramp.is_some_and(|ms| ms >= self.ramp_ms(LONG_RAMP_MS, LONG_RAMP_REPORTS));
-                said(
+                yes_or_no(
                     long,
                     E::Anomaly,
                     None,
@@ -428,7 +428,7 @@ impl<'a> Observer<'a> {
             Sign::MemoryRampShort => {
                 let long_ms = self.ramp_ms(LONG_RAMP_MS, LONG_RAMP_REPORTS);
                 let short = self.own(Symptom::OomKilled).is_some() && self.memory_ramp_ms().is_none_or(|ms| ms < long_ms);
-                said(
+                yes_or_no(
                     short,
                     E::Anomaly,
                     None,
@@ -441,7 +441,7 @@ impl<'a> Observer<'a> {
                     self.readings.and_then(|r| r.memory_working_set_max_bytes.zip(r.memory_limit_bytes)).filter(|(_, limit)| *limit > 0.0);
                 let Some((used, limit)) = both else { return unread("working set and limit") };
                 let figures = format!("{:.0} of {:.0} MiB", used / 1_048_576.0, limit / 1_048_576.0);
-                said(
+                yes_or_no(
                     used >= AT_LIMIT * limit,
                     E::Facts,
                     None,
@@ -451,7 +451,7 @@ impl<'a> Observer<'a> {
             }
             Sign::TrafficAbove => {
                 let figures = self.traffic_ratio().map_or_else(|| "by its detector".to_owned(), |r| format!("{r:.1} times the usual"));
-                said(
+                yes_or_no(
                     self.traffic_above(),
                     E::Facts,
                     None,
@@ -462,7 +462,7 @@ impl<'a> Observer<'a> {
             Sign::TrafficSustained => {
                 let Some(since) = self.own(Symptom::TrafficHigh) else { return unread("how long traffic is high") };
                 let seconds = now.since_ms(since.onset) / 1000;
-                said(
+                yes_or_no(
                     seconds * 1000 >= self.window_ms(SUSTAINED_MS, SUSTAINED_REPORTS),
                     E::Anomaly,
                     Some(since.last_seen),
@@ -472,7 +472,7 @@ impl<'a> Observer<'a> {
             }
             Sign::NoTraffic => {
                 let Some(rate) = self.readings.and_then(|r| r.request_rate) else { return unread("the request rate") };
-                said(
+                yes_or_no(
                     rate <= NO_TRAFFIC,
                     E::Facts,
                     None,
@@ -482,7 +482,7 @@ impl<'a> Observer<'a> {
             }
             Sign::ScaledToZero => {
                 let before = self.readings.filter(|r| r.replicas_desired == Some(0)).and_then(|r| r.replicas_before_zero);
-                said(
+                yes_or_no(
                     before.is_some(),
                     E::Facts,
                     None,
@@ -496,7 +496,7 @@ impl<'a> Observer<'a> {
                     || self.own(Symptom::CpuHigh).is_some(),
                     |u| u >= CPU_NEAR || (u >= CPU_MODEST && self.own(Symptom::CpuHigh).is_some()),
                 );
-                said(
+                yes_or_no(
                     near,
                     E::Facts,
                     None,
@@ -512,13 +512,13 @@ impl<'a> Observer<'a> {
                     None => self.own(Symptom::CpuLow).map(|_| true),
                 };
                 let Some(modest) = modest else { return unread("CPU") };
-                said(modest, E::Facts, None, format!("CPU of {name} is well below its limit"), format!("CPU of {name} is busy"))
+                yes_or_no(modest, E::Facts, None, format!("CPU of {name} is well below its limit"), format!("CPU of {name} is busy"))
             }
             Sign::FirstToShow => {
-                let earliest = self.incident.anomalies.iter().filter(|a| !standing(a.symptom)).map(|a| a.onset).min();
+                let earliest = self.incident.anomalies.iter().filter(|a| !is_standalone(a.symptom)).map(|a| a.onset).min();
                 let (Some(first), Some(earliest)) = (self.first(), earliest) else { return unread("the onset") };
                 let late = first.since_ms(earliest);
-                said(
+                yes_or_no(
                     late <= self.window_ms(ONSET_SLACK_MS, 1),
                     E::Graph,
                     Some(first),
@@ -529,7 +529,7 @@ impl<'a> Observer<'a> {
             Sign::SpreadUnrelated => {
                 let others = self.spread();
                 let names: Vec<_> = others.iter().take(4).map(|s| s.name.as_str()).collect();
-                said(
+                yes_or_no(
                     others.len() >= SPREAD_SERVICES,
                     E::Graph,
                     None,
@@ -537,11 +537,11 @@ impl<'a> Observer<'a> {
                     format!("no group of unrelated services went bad together with {name}"),
                 )
             }
-            Sign::GraveFinding => {
+            Sign::SeriousFinding => {
                 let found =
                     self.on(self.service).filter(|a| a.symptom == Symptom::SecurityFinding).max_by(|a, b| a.score.total_cmp(&b.score));
                 by(
-                    found.filter(|a| a.score >= GRAVE),
+                    found.filter(|a| a.score >= SERIOUS_FINDING_SCORE),
                     &format!("a grave security finding on {name}"),
                     &format!("no grave security finding on {name}"),
                 )
@@ -549,7 +549,7 @@ impl<'a> Observer<'a> {
         }
     }
 
-    fn requests_wait(&self) -> Observed {
+    fn requests_wait(&self) -> Observation {
         let (name, now) = (&self.service.name, self.context.now);
         let pool = self.own(Symptom::ConnectionsSaturated);
         let is_measured = pool.is_some() || self.readings.is_some_and(|r| r.pools_full.is_some());
@@ -563,22 +563,22 @@ impl<'a> Observer<'a> {
             }
             None => (None, format!("no reading of a connection pool of {name}"), EvidenceSource::Absence, now),
         };
-        Observed { present, text, source, at }
+        Observation { present, text, source, at }
     }
 
-    fn rollout_sign(&self, least_ms: i64) -> Observed {
+    fn rollout_sign(&self, least_ms: i64) -> Observation {
         let name = &self.service.name;
         match self.rollout(least_ms) {
             Some(change) => {
                 let before = self.first_harm().map_or(0, |first| first.since_ms(change.at).max(0) / 1000);
-                Observed {
+                Observation {
                     present: Some(true),
                     text: format!("{name} was changed {before} s before the trouble: {}", change.what),
                     source: EvidenceSource::Change,
                     at: change.at,
                 }
             }
-            None => Observed {
+            None => Observation {
                 present: Some(false),
                 text: format!("no rollout of {name} in the {} minutes before the trouble", least_ms / 60_000),
                 source: EvidenceSource::Absence,
@@ -588,10 +588,10 @@ impl<'a> Observer<'a> {
     }
 }
 
-fn bad_among(service: &ServiceId, incident: &Incident) -> bool {
+fn is_unhealthy(service: &ServiceId, incident: &Incident) -> bool {
     incident.anomalies.iter().any(|a| {
         &a.service == service
-            && !standing(a.symptom)
-            && (own_trouble(a.symptom) || matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh))
+            && !is_standalone(a.symptom)
+            && (is_local_symptom(a.symptom) || matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh))
     })
 }

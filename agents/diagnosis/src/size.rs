@@ -1,7 +1,7 @@
 //! Computes the values of a remedy from a service's readings. The result is `None`
 //! if a reading is missing.
 
-use crate::obstacle::{killed, obstacle};
+use crate::obstacle::{killed_container, obstacle};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
@@ -54,7 +54,7 @@ pub fn remedy_for(cause: Cause, service: &ServiceId, object: Option<&str>, conte
         Cause::MemoryLimitTooLow => memory_limit(readings?, service, object)?,
         Cause::MemoryLeak | Cause::StuckProcess => Remediation::RolloutRestart,
         Cause::BadDeployment | Cause::CrashLoop => sized(|r, _| previous_revision(r))?,
-        Cause::LoadSurge => sized(|r, _| more_room(r))?,
+        Cause::LoadSurge => sized(|r, _| scale_up(r))?,
         Cause::DiskFilling => larger_volume(readings?, object)?,
         Cause::CertificateExpiring => renewal(readings, object)?,
         Cause::SlowDependency => return None,
@@ -81,13 +81,13 @@ fn positive(value: Option<f64>) -> Option<f64> {
 }
 
 fn memory_limit(readings: &Readings, service: &ServiceId, object: Option<&str>) -> Option<Remediation> {
-    let (container, limit, seen) = match killed(readings, object) {
+    let (container, limit, seen) = match killed_container(readings, object) {
         // The observed working set is that of the pod and not of this container.
         Some(one) => (one.name.clone(), positive(one.memory_limit_bytes)?, None),
         None => (container(readings, service), positive(readings.memory_limit_bytes)?, positive(readings.memory_working_set_max_bytes)),
     };
     let bytes = (seen.unwrap_or(limit) * MEMORY_HEADROOM).max(limit * MEMORY_STEP);
-    Some(Remediation::SetMemoryLimit { container, limit_bytes: whole(bytes, MIB) })
+    Some(Remediation::SetMemoryLimit { container, limit_bytes: round_up(bytes, MIB) })
 }
 
 fn previous_revision(readings: &Readings) -> Option<Remediation> {
@@ -109,7 +109,7 @@ fn more_replicas(readings: &Readings) -> Option<Remediation> {
 
 /// Scales the service. If an autoscaler controls the replicas, raises its maximum instead, but only
 /// once the maximum is reached; until then the autoscaler can still scale by itself.
-fn more_room(readings: &Readings) -> Option<Remediation> {
+fn scale_up(readings: &Readings) -> Option<Remediation> {
     let more = more_replicas(readings)?;
     let (Some(autoscaler), Remediation::Scale { replicas, from }) = (&readings.autoscaler, &more) else { return Some(more) };
     (*from >= autoscaler.max).then(|| Remediation::SetReplicaBounds {
@@ -138,7 +138,7 @@ fn larger_volume(readings: &Readings, object: Option<&str>) -> Option<Remediatio
     };
     let lasting = capacity - available + growth.max(0.0) * VOLUME_LASTS_S;
     let size = lasting.clamp(capacity * VOLUME_STEP, capacity * VOLUME_MAX);
-    Some(Remediation::ExpandVolume { claim: claim.clone(), size_bytes: whole(size, GIB) })
+    Some(Remediation::ExpandVolume { claim: claim.clone(), size_bytes: round_up(size, GIB) })
 }
 
 fn renewal(readings: Option<&Readings>, object: Option<&str>) -> Option<Remediation> {
@@ -154,12 +154,12 @@ fn rightsized(readings: &Readings, service: &ServiceId) -> Option<Remediation> {
     Some(Remediation::SetResources {
         container: container(readings, service),
         cpu_request_millicores: millicores.max(CPU_FLOOR_MILLICORES),
-        memory_bytes: whole((memory * RIGHTSIZE_MEMORY).max(MEMORY_FLOOR_MIB * MIB).max(heap * HEAP_HEADROOM), MIB),
+        memory_bytes: round_up((memory * RIGHTSIZE_MEMORY).max(MEMORY_FLOOR_MIB * MIB).max(heap * HEAP_HEADROOM), MIB),
     })
 }
 
 /// Rounds up to whole units.
-fn whole(bytes: f64, unit: f64) -> u64 {
+fn round_up(bytes: f64, unit: f64) -> u64 {
     ((bytes / unit - 1e-6).ceil() * unit) as u64
 }
 
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_memory_limit_grows_by_half_or_to_a_quarter_above_the_highest_seen() {
+    fn raises_memory_limit_with_headroom() {
         let limit = |mib: f64, seen: f64| {
             sized(
                 Cause::MemoryLimitTooLow,
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn scaling_follows_the_load_never_below_one_more_never_above_twice() {
+    fn scales_with_load_within_bounds() {
         let scale = |from: u32, rate: Option<f64>, cpu: Option<f64>| match sized(
             Cause::LoadSurge,
             Readings {
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn an_autoscaler_gets_room_when_it_has_none_left() {
+    fn raises_autoscaler_maximum_only_when_reached() {
         let surge = |from: u32, max: u32| {
             let autoscaler = Some(Autoscaler { name: "cart".into(), min: 2, max });
             sized(
@@ -238,7 +238,7 @@ mod tests {
                 Readings { replicas_desired: Some(from), cpu_utilization: Some(0.9), autoscaler, ..Readings::default() },
             )
         };
-        assert_eq!(surge(4, 6), None, "it is at work");
+        assert_eq!(surge(4, 6), None, "the autoscaler can still scale");
         assert_eq!(surge(6, 6), Some(Remediation::SetReplicaBounds { autoscaler: "cart".into(), min: 2, max: 9, from_max: 6 }));
     }
 
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn volumes_grow_by_half_and_last_a_week_within_reason() {
+    fn expands_volume_for_a_week_within_bounds() {
         let grow = |growth: f64| {
             sized(
                 Cause::DiskFilling,
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rest() {
+    fn sizes_other_remedies() {
         assert_eq!(
             sized(Cause::IdleService, Readings { replicas_desired: Some(3), ..Readings::default() }),
             Some(Remediation::Scale { replicas: 0, from: 3 })

@@ -109,7 +109,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn identifiers_fall_into_words() {
+    fn splits_identifiers_into_words() {
         let cases = [
             ("KubePodCrashLooping", "Kube Pod Crash Looping"),
             ("etcdGRPCRequestsSlow", "etcd GRPC Requests Slow"),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_comes_as_written_and_by_its_stem() {
+    fn emits_word_and_stem() {
         assert_eq!(terms("The disks_are Full"), ["~disk", "disks", "~full", "full"]);
         assert!(terms("of the — / ...").is_empty());
     }

@@ -1,9 +1,9 @@
 //! The structural validator. Whichever reasoner made a hypothesis, it is accepted only if the call
 //! graph, the order of events, the key evidence and the runbooks allow it (I12).
 
-use crate::pace::window_ms;
-use crate::reason::Weighed;
-use crate::signs::{Observer, callees_of, callers_of, standing};
+use crate::intervals::window_ms;
+use crate::reason::ScoredCause;
+use crate::signs::{Observer, callees_of, callers_of, is_standalone};
 use crate::weights::profile;
 use picket_core::action::Action;
 use picket_core::cause::Cause;
@@ -39,7 +39,7 @@ const RIVAL_PRESENT: f64 = 0.25;
 ///
 /// With the default thresholds, a cause that is probable enough never has such a rival. The check
 /// matters if the thresholds were lowered.
-pub fn unrivalled(weighed: &Weighed) -> Result<(), Rejection> {
+pub fn check_no_rival(weighed: &ScoredCause) -> Result<(), Rejection> {
     match weighed.rival {
         Some((rival, share)) if share >= RIVAL_PRESENT => Err(Rejection::Rivalled(rival)),
         _ => Ok(()),
@@ -56,7 +56,7 @@ pub fn validate(
     context: &DiagnosisContext,
 ) -> Result<Vec<DocumentId>, Rejection> {
     let cause = hypothesis.cause.ok_or(Rejection::NoCause)?;
-    cited(hypothesis, evidence)?;
+    check_citations(hypothesis, evidence)?;
     let contradicted = |why: String| Err(Rejection::Contradicted(why));
     let service = &hypothesis.service;
     if !hypothesis.probability.is_finite() || !(0.0..=1.0).contains(&hypothesis.probability) {
@@ -65,10 +65,10 @@ pub fn validate(
     if !belongs(service, incident) {
         return contradicted(format!("{service} is not part of the incident"));
     }
-    key_evidence(cause, service, incident, context)?;
+    check_key_evidence(cause, service, incident, context)?;
     if !profile(cause).standalone {
-        upstream(cause, service, incident, context)?;
-        in_time(service, incident, context)?;
+        check_call_path(cause, service, incident, context)?;
+        check_onset_order(service, incident, context)?;
     }
     if let Some(action) = action {
         if !belongs(&action.service, incident) {
@@ -81,10 +81,10 @@ pub fn validate(
             return contradicted(format!("{} is no remedy for {cause}", action.kind()));
         }
     }
-    supported(cause, action, passages)
+    supporting_documents(cause, action, passages)
 }
 
-fn cited(hypothesis: &Hypothesis, evidence: &[Evidence]) -> Result<(), Rejection> {
+fn check_citations(hypothesis: &Hypothesis, evidence: &[Evidence]) -> Result<(), Rejection> {
     let find = |id: &String| evidence.iter().find(|e| &e.id == id);
     let all_exist = hypothesis.citations.iter().all(|id| find(id).is_some());
     // A rank on the graph or a passage of a runbook is not an observation.
@@ -102,7 +102,7 @@ fn belongs(service: &ServiceId, incident: &Incident) -> bool {
         || incident.subgraph.iter().any(|(caller, callee)| caller == service || callee == service)
 }
 
-fn key_evidence(cause: Cause, service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
+fn check_key_evidence(cause: Cause, service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
     let observer = Observer::new(service, incident, context);
     for group in profile(cause).key {
         let seen: Vec<_> = group.iter().map(|sign| observer.observe(*sign)).collect();
@@ -116,18 +116,18 @@ fn key_evidence(cause: Cause, service: &ServiceId, incident: &Incident, context:
 
 /// Checks that the cause could have harmed a service with a symptom: the service
 /// itself or one that calls it.
-fn upstream(cause: Cause, service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
+fn check_call_path(cause: Cause, service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
     let callers = callers_of(service, incident, context);
     // A load surge also harms the services that are called.
     let callees = if cause == Cause::LoadSurge { callees_of(service, incident, context) } else { BTreeSet::new() };
     let reached = |s: &ServiceId| s == service || callers.contains(s) || callees.contains(s);
-    if incident.anomalies.iter().any(|a| !standing(a.symptom) && reached(&a.service)) {
+    if incident.anomalies.iter().any(|a| !is_standalone(a.symptom) && reached(&a.service)) {
         return Ok(());
     }
     Err(Rejection::Contradicted(format!("no service that shows a symptom calls {service}, directly or not")))
 }
 
-fn in_time(service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
+fn check_onset_order(service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
     let Some(began) =
         incident.anomalies.iter().filter(|a| &a.service == service || a.peer.as_ref() == Some(service)).map(|a| a.onset).min()
     else {
@@ -157,7 +157,7 @@ pub(crate) fn supports(passage: &Passage, cause: Cause, action: Option<&Action>)
     passage.cause == Some(cause) && action.is_none_or(|a| passage.remedies.contains(&a.kind()))
 }
 
-fn supported(cause: Cause, action: Option<&Action>, passages: &[Passage]) -> Result<Vec<DocumentId>, Rejection> {
+fn supporting_documents(cause: Cause, action: Option<&Action>, passages: &[Passage]) -> Result<Vec<DocumentId>, Rejection> {
     let mut documents: Vec<DocumentId> = Vec::new();
     for passage in passages {
         if supports(passage, cause, action) && !documents.contains(&passage.document) {

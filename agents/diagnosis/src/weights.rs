@@ -77,8 +77,8 @@ pub struct Profile {
 }
 
 use Sign::{
-    CalleeTroubled, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, Degraded, FirstToShow, GraveFinding, KnownPeer, MemoryForecast,
-    MemoryRampLong, MemoryRampShort, NoTraffic, OneNodeOnly, OwnResourceTrouble, RequestsWait, RolloutJustBefore, RolloutRecent,
+    CalleeUnhealthy, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, Degraded, FirstToShow, SeriousFinding, KnownPeer, MemoryForecast,
+    MemoryRampLong, MemoryRampShort, NoTraffic, OneNodeOnly, OwnResourceProblem, RequestsWait, RolloutJustBefore, RolloutRecent,
     ScaledToZero, Shows, SpreadUnrelated, TrafficAbove, TrafficSustained, Unmeasured, WorkingSetAtLimit,
 };
 use Symptom as S;
@@ -158,7 +158,7 @@ const BAD_DEPLOYMENT: Profile = Profile {
         shows(S::CrashLoop, -PROOF, SLIGHT),
         shows(S::OomKilled, -FAIR, NOTHING),
         row(TrafficAbove, -FAIR, SLIGHT),
-        row(CalleeTroubled, -FAIR, SLIGHT),
+        row(CalleeUnhealthy, -FAIR, SLIGHT),
         // A new revision does not slow down services that never call it.
         row(SpreadUnrelated, -STRONG, NOTHING),
         row(FirstToShow, SLIGHT, -FAIR),
@@ -222,7 +222,7 @@ const STUCK_PROCESS: Profile = Profile {
         row(TrafficAbove, -STRONG, SLIGHT),
         row(RolloutRecent, -STRONG, SLIGHT),
         // A slow callee also fills the connection pool.
-        row(CalleeTroubled, -STRONG, FAIR),
+        row(CalleeUnhealthy, -STRONG, FAIR),
         shows(S::OomKilled, -STRONG, NOTHING),
         shows(S::Restarts, -FAIR, NOTHING),
         // If several services are affected, the cause is a node or the network.
@@ -245,8 +245,8 @@ const SLOW_DEPENDENCY: Profile = Profile {
         // it is slow, it would be the place of the problem, but the reason would still be unknown.
         row(Unmeasured, FAIR, -PROOF),
         // A problem of the service itself is a better explanation.
-        row(OwnResourceTrouble, -STRONG, FAIR),
-        row(CalleeTroubled, -STRONG, SLIGHT),
+        row(OwnResourceProblem, -STRONG, FAIR),
+        row(CalleeUnhealthy, -STRONG, SLIGHT),
         row(TrafficAbove, -FAIR, SLIGHT),
         row(RolloutRecent, -STRONG, SLIGHT),
         // Picket does not name services outside the fleet.
@@ -322,7 +322,7 @@ const SUSPICIOUS_WORKLOAD: Profile = Profile {
     rows: &[
         shows(S::SecurityFinding, PROOF, -PROOF),
         // Minor findings are not an intrusion.
-        row(GraveFinding, FAIR, -STRONG),
+        row(SeriousFinding, FAIR, -STRONG),
     ],
     key: &[&[Shows(S::SecurityFinding)]],
     explains: &[S::SecurityFinding],

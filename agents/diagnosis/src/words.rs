@@ -38,7 +38,7 @@ pub const fn words(symptom: Symptom) -> &'static str {
 /// Says for how many days a service has had no requests, or, if that is too early to act on,
 /// how many days are needed.
 #[must_use]
-pub fn watched(idle: &Anomaly) -> String {
+pub fn describe_idle_time(idle: &Anomaly) -> String {
     let days = idle.value.floor();
     if idle.is_established() {
         format!("no request for {days} days")
@@ -51,7 +51,7 @@ pub fn watched(idle: &Anomaly) -> String {
 #[must_use]
 pub fn figures(anomaly: &Anomaly) -> String {
     if anomaly.symptom == Symptom::Idle {
-        return watched(anomaly);
+        return describe_idle_time(anomaly);
     }
     if anomaly.detector == DetectorKind::Alert {
         return anomaly.series.clone();

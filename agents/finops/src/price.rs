@@ -33,7 +33,7 @@ mod tests {
     use picket_core::ids::ServiceId;
 
     #[test]
-    fn a_month_of_three_idle_pods_is_their_requests() {
+    fn scaling_to_zero_saves_all_requests() {
         let now =
             Readings { replicas_desired: Some(3), cpu_request_cores: Some(1.0), memory_request_bytes: Some(GIB), ..Readings::default() };
         let action = Action { service: ServiceId::new("c", "n", "s"), remediation: Remediation::Scale { replicas: 0, from: 3 } };

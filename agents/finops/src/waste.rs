@@ -1,5 +1,4 @@
-//! Finds services that nobody calls and requests that are far above the actual use. Missing
-//! measurements never count as evidence of waste.
+//! Finds idle services and resource requests far above actual usage. Missing measurements never count as evidence of waste.
 
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::ServiceId;
@@ -24,8 +23,7 @@ pub fn findings(detector: &mut Detector, service: &ServiceId, readings: &Reading
     // check that all pods were measured.
     let Some(replicas) = readings.replicas_desired.filter(|replicas| *replicas > 0) else { return Vec::new() };
     let found = match detector.idleness(service, replicas) {
-        // The use of a service that nobody calls does not show how much it needs. It is reported
-        // as idle or not at all.
+        // The usage of a service without traffic does not show how much it needs. It is reported as idle or not at all.
         Some(watched) if watched.quiet_ms >= DAY_MS => unused(service, &watched, now),
         _ => detector.long_window_use(service).and_then(|summary| over_requested(service, &summary, replicas, now)),
     };

@@ -11,10 +11,10 @@ use picket_pipeline::agent::AgentProfile;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
-    AgentProfile { kind: AgentKind::SecOps, findings: nothing_more, monthly_saving_usd: no_saving, patient: false }
+    AgentProfile { kind: AgentKind::SecOps, findings: no_findings, monthly_saving_usd: no_saving, patient: false }
 }
 
-fn nothing_more(_: &mut Detector, _: &ServiceId, _: &Readings, _: Timestamp) -> Vec<Anomaly> {
+fn no_findings(_: &mut Detector, _: &ServiceId, _: &Readings, _: Timestamp) -> Vec<Anomaly> {
     Vec::new()
 }
 

@@ -59,7 +59,7 @@ impl Hit {
     pub fn note(&self) -> String {
         let what = if self.answer.hypothesis.is_some() { "passages and hypothesis" } else { "passages" };
         let (alert, age_s, similarity) = (&self.alert, self.age_ms / 1000, self.similarity);
-        format!("{what} from the cache: asked of {alert} {age_s} s ago, similarity {similarity:.3}")
+        format!("{what} from the cache: stored for {alert} {age_s} s ago, similarity {similarity:.3}")
     }
 }
 
@@ -102,7 +102,7 @@ impl SemanticCache {
     pub fn get(&mut self, question: &Question, vector: &[f32], now: Timestamp) -> Option<Hit> {
         self.expire(now);
         self.uses += 1;
-        let same = |e: &&mut Entry| e.question.key == question.key && e.question.marks == question.marks;
+        let same = |e: &&mut Entry| e.question.key == question.key && e.question.exact_terms == question.exact_terms;
         let same = self.entries.iter_mut().filter(same).filter_map(|e| cosine(&e.vector, vector).map(|c| (e, c)));
         let (entry, similarity) = same.max_by(|a, b| a.1.total_cmp(&b.1)).filter(|(_, c)| *c >= self.settings.similarity_min)?;
         entry.used = (now, self.uses);

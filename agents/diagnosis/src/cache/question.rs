@@ -10,7 +10,7 @@ const INSTANCE: &str = "(instance)";
 
 /// Words that change the meaning of a sentence but hardly its embedding:
 /// degree, direction and negation.
-const TURNING: [&str; 40] = [
+const QUALIFIERS: [&str; 40] = [
     "no",
     "not",
     "none",
@@ -81,7 +81,7 @@ pub struct Question {
     pub(super) key: CacheKey,
     pub(super) service: ServiceId,
     pub(super) text: String,
-    pub(super) marks: BTreeSet<String>,
+    pub(super) exact_terms: BTreeSet<String>,
 }
 
 impl Question {
@@ -91,8 +91,8 @@ impl Question {
     #[must_use]
     pub fn new(key: CacheKey, service: ServiceId, text: &str, names: &[&str]) -> Self {
         let text = mask(text, names);
-        let marks = marks(&text);
-        Self { key, service, text, marks }
+        let exact_terms = exact_terms(&text);
+        Self { key, service, text, exact_terms }
     }
 
     /// Returns the text without instance names, for embedding.
@@ -116,8 +116,8 @@ fn mask(text: &str, names: &[&str]) -> String {
     masked
 }
 
-/// Returns the words that must be equal: numbers, identifiers and those in [`TURNING`].
-fn marks(masked: &str) -> BTreeSet<String> {
-    let turning = |word: &str| Some(word.to_lowercase()).filter(|word| TURNING.contains(&word.as_str()));
-    words(masked).filter_map(|word| if is_number(word) || is_identifier(word) { Some(word.to_owned()) } else { turning(word) }).collect()
+/// Returns the words that must be equal: numbers, identifiers and those in [`QUALIFIERS`].
+fn exact_terms(masked: &str) -> BTreeSet<String> {
+    let qualifier = |word: &str| Some(word.to_lowercase()).filter(|word| QUALIFIERS.contains(&word.as_str()));
+    words(masked).filter_map(|word| if is_number(word) || is_identifier(word) { Some(word.to_owned()) } else { qualifier(word) }).collect()
 }

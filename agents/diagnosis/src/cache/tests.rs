@@ -58,7 +58,7 @@ fn asked(alert: &str, text: &str) -> Question {
 }
 
 #[test]
-fn another_instance_of_the_same_trouble_hits_and_says_so() {
+fn hits_for_another_instance_of_same_alert() {
     let mut cache = SemanticCache::new(CacheSettings::default());
     let about = |pod: &str, volume: &str, name: &str| {
         let text = format!("Volume {volume} of {name} on pod shop/{pod} is over 85% full.");
@@ -68,7 +68,7 @@ fn another_instance_of_the_same_trouble_hits_and_says_so() {
     put(&mut cache, &first, answer("disk", Some("cart")), 0);
     let hit = get(&mut cache, &about("cart-7c9d8f5b4-qqqw9", "pvc-9f8e7d6c", "cart"), 42_000).unwrap();
     assert_eq!(hit.answer, answer("disk", Some("cart")));
-    assert!(hit.note().contains("passages and hypothesis from the cache: asked of VolumeFull 42 s ago"), "{}", hit.note());
+    assert!(hit.note().contains("passages and hypothesis from the cache: stored for VolumeFull 42 s ago"), "{}", hit.note());
     // For another service, the same runbook applies, but the hypothesis about the
     // first service does not.
     let hit = get(&mut cache, &about("checkout-7c9d8f5b4-qqqw9", "pvc-9f8e7d6c", "checkout"), 43_000).unwrap();
@@ -115,12 +115,12 @@ fn every_part_of_the_key_counts() {
         [|k| k.alert.clear(), |k| k.resource_kind.clear(), |k| k.runbook_version.clear(), |k| k.catalogue_version.clear()];
     for change in blank {
         put(&mut cache, &with(change), answer("disk", None), 1);
-        assert_eq!((get(&mut cache, &with(change), 1), cache.len()), (None, 1), "a key with a blank tells nothing apart");
+        assert_eq!((get(&mut cache, &with(change), 1), cache.len()), (None, 1), "an incomplete key is not stored");
     }
 }
 
 #[test]
-fn other_words_and_vectors_that_are_none_do_not_hit() {
+fn misses_on_other_text_or_invalid_vector() {
     let mut cache = SemanticCache::new(CacheSettings::default());
     let question = asked("Disk", "the disk of the node fills and needs room");
     put(&mut cache, &question, answer("disk", None), 0);
@@ -133,7 +133,7 @@ fn other_words_and_vectors_that_are_none_do_not_hit() {
 }
 
 #[test]
-fn it_forgets_by_age_and_makes_room_by_use() {
+fn expires_by_age_and_evicts_least_recently_used() {
     let mut cache = SemanticCache::new(CacheSettings { entries_max: 2, ttl_ms: 100, ..CacheSettings::default() });
     let [a, b, c] = ["A", "B", "C"].map(|alert| asked(alert, "the disk fills"));
     put(&mut cache, &a, answer("a", None), 0);
@@ -142,12 +142,12 @@ fn it_forgets_by_age_and_makes_room_by_use() {
     put(&mut cache, &c, answer("c", None), 60);
     assert!(get(&mut cache, &b, 61).is_none(), "b was unused the longest");
     assert!(get(&mut cache, &a, 100).is_some() && get(&mut cache, &c, 100).is_some());
-    assert!(get(&mut cache, &a, 101).is_none(), "use makes nothing younger");
+    assert!(get(&mut cache, &a, 101).is_none(), "a hit does not extend the TTL");
     put(&mut cache, &c, answer("c2", None), 150);
     assert_eq!((get(&mut cache, &c, 250).unwrap().answer, cache.len()), (answer("c2", None), 1));
     assert!(get(&mut cache, &c, 149).is_none(), "a clock that was set back makes no answer fresh");
     put(&mut cache, &a, answer("a", None), i64::MAX);
-    assert!(get(&mut cache, &a, i64::MIN).is_none(), "no time is too far");
+    assert!(get(&mut cache, &a, i64::MIN).is_none(), "extreme timestamps do not overflow");
     let mut none = SemanticCache::new(CacheSettings { entries_max: 0, ..CacheSettings::default() });
     put(&mut none, &a, answer("a", None), 0);
     assert!(none.is_empty());

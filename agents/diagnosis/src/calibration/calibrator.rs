@@ -27,8 +27,8 @@ pub enum Method {
 
 /// A stored calibrator is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the calibration snapshot is unsound: {0}")]
-pub struct Unsound(&'static str);
+#[error("the calibration snapshot is invalid: {0}")]
+pub struct InvalidSnapshot(&'static str);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "method", rename_all = "snake_case", deny_unknown_fields)]
@@ -134,13 +134,13 @@ impl From<Calibrator> for Snapshot {
 }
 
 impl TryFrom<Snapshot> for Calibrator {
-    type Error = Unsound;
+    type Error = InvalidSnapshot;
 
     /// Checks the values, because a stored calibrator may be damaged or edited by hand.
-    fn try_from(snapshot: Snapshot) -> Result<Self, Unsound> {
+    fn try_from(snapshot: Snapshot) -> Result<Self, InvalidSnapshot> {
         let ratio = |x: f64| (0.0..=1.0).contains(&x);
         if !ratio(snapshot.lowest) || !ratio(snapshot.highest) || snapshot.lowest > snapshot.highest {
-            return Err(Unsound("its range of stated confidences is none"));
+            return Err(InvalidSnapshot("the confidence range must be ordered and within 0 to 1"));
         }
         let sound = match &snapshot.map {
             Map::Identity => true,
@@ -152,6 +152,6 @@ impl TryFrom<Snapshot> for Calibrator {
                     && corners.windows(2).all(|w| w[0].0 < w[1].0 && w[0].1 <= w[1].1)
             }
         };
-        if sound { Ok(Self(snapshot)) } else { Err(Unsound("its curve falls, or is not made of numbers")) }
+        if sound { Ok(Self(snapshot)) } else { Err(InvalidSnapshot("the curve must be finite and non-decreasing")) }
     }
 }

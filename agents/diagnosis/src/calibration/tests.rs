@@ -36,12 +36,12 @@ fn calibrated(calibrator: &Calibrator, judged: &[Judged]) -> Vec<Judged> {
 
 /// Returns the true probability for a reasoner that is overconfident by a factor of three in the
 /// odds: it states 0.9 where 0.75 is right.
-fn boastful(stated: f64) -> f64 {
+fn overconfident(stated: f64) -> f64 {
     logistic(log_odds(stated) - 3.0_f64.ln())
 }
 
 #[test]
-fn draws_that_keep_their_word_have_a_small_error() {
+fn calibrated_data_has_small_error() {
     for (n, most) in [(1_000, 0.05), (100_000, 0.006)] {
         let points = Draws(7).judged(n, 0.0, |stated| stated);
         let error = expected_calibration_error(&points).unwrap();
@@ -52,12 +52,12 @@ fn draws_that_keep_their_word_have_a_small_error() {
 }
 
 #[test]
-fn a_boastful_reasoner_is_taken_down_by_every_method_on_fresh_draws() {
-    let fresh = Draws(99).judged(20_000, 0.5, boastful);
+fn every_method_corrects_overconfidence() {
+    let fresh = Draws(99).judged(20_000, 0.5, overconfident);
     let before = (expected_calibration_error(&fresh).unwrap(), brier_score(&fresh).unwrap());
     assert!(before.0 > 0.18, "{before:?}");
     for (n, method, most) in [(25, Method::Shift, 0.14), (300, Method::Platt, 0.05), (5_000, Method::Isotonic, 0.025)] {
-        let calibrator = Calibrator::fit(&Draws(n as u64).judged(n, 0.5, boastful));
+        let calibrator = Calibrator::fit(&Draws(n as u64).judged(n, 0.5, overconfident));
         assert_eq!((calibrator.method(), calibrator.judged()), (method, n));
         let after = calibrated(&calibrator, &fresh);
         let after = (expected_calibration_error(&after).unwrap(), brier_score(&after).unwrap());
@@ -66,7 +66,7 @@ fn a_boastful_reasoner_is_taken_down_by_every_method_on_fresh_draws() {
 }
 
 #[test]
-fn what_is_measured_was_not_fitted_to() {
+fn cross_fit_uses_held_out_data() {
     // The confidence says nothing here, but a fit to these points would still
     // find some order in them.
     let coin = Draws(11).judged(1_200, 0.5, |_| 0.5);
@@ -82,7 +82,7 @@ fn what_is_measured_was_not_fitted_to() {
 }
 
 #[test]
-fn few_judgements_move_it_little_and_more_move_it_further() {
+fn correction_grows_with_sample_size() {
     assert_eq!(Calibrator::fit(&[]), Calibrator::default());
     assert!((Calibrator::default().apply(0.37) - 0.37).abs() < f64::EPSILON);
     let after = |n| Calibrator::fit(&judged(0.9, 0, n)).apply(0.9);
@@ -97,7 +97,7 @@ fn few_judgements_move_it_little_and_more_move_it_further() {
 }
 
 #[test]
-fn what_was_never_stated_is_never_raised() {
+fn never_raises_confidence_outside_fitted_range() {
     // The reasoner states 0.85 to 1 and is nearly always right.
     for n in [10, 200, 2_000] {
         let calibrator = Calibrator::fit(&Draws(3).judged(n, 0.85, |_| 0.97));
@@ -113,7 +113,7 @@ fn what_was_never_stated_is_never_raised() {
 }
 
 #[test]
-fn platt_finds_the_curve_that_made_the_draws_and_nothing_near_it_is_better() {
+fn platt_recovers_generating_curve() {
     let truth = Curve { slope: 0.6, offset: -0.4 };
     let points = Draws(1).judged(20_000, 0.02, |stated| truth.apply(stated));
     let found = platt::fit(&points);
@@ -146,9 +146,9 @@ fn where_confidence_misleads_the_curve_is_flat() {
 }
 
 #[test]
-fn a_snapshot_comes_back_as_it_was_and_an_unsound_one_is_refused() {
+fn snapshot_round_trips_and_rejects_invalid() {
     for n in [0, 10, 100, 1_500] {
-        let calibrator = Calibrator::fit(&Draws(n).judged(n as usize, 0.3, boastful));
+        let calibrator = Calibrator::fit(&Draws(n).judged(n as usize, 0.3, overconfident));
         let text = serde_json::to_string(&calibrator).unwrap();
         let back: Calibrator = serde_json::from_str(&text).unwrap();
         for stated in [0.0, 0.31, 0.5, 0.77, 0.999, 1.0] {
@@ -194,7 +194,7 @@ fn least_squares_by_trying_all(values: &[(f64, f64)]) -> f64 {
 
 proptest! {
     #[test]
-    fn pooling_is_as_near_as_trying_all(values in prop::collection::vec((-2.0..2.0_f64, 0.1..5.0_f64), 1..9)) {
+    fn pooling_matches_exhaustive_search(values in prop::collection::vec((-2.0..2.0_f64, 0.1..5.0_f64), 1..9)) {
         let fitted = isotonic::pool(&values);
         prop_assert_eq!(fitted.len(), values.len());
         prop_assert!(fitted.windows(2).all(|w| w[0] <= w[1]), "{:?}", fitted);

@@ -36,7 +36,7 @@ fn kinds(text: &str) -> Vec<(Kind, &str)> {
 }
 
 #[test]
-fn markdown_is_cut_into_what_belongs_together() {
+fn splits_markdown_into_units() {
     let found = kinds(RUNBOOK);
     let expected = [
         (Kind::Heading, "# Volume fills up"),
@@ -61,14 +61,14 @@ fn markdown_is_cut_into_what_belongs_together() {
 }
 
 #[test]
-fn what_fits_is_left_as_it_is() {
+fn keeps_text_that_fits() {
     let whole = compress("volume", &[RUNBOOK, ""], 10_000, &rough_tokens);
     assert_eq!((whole.texts, whole.tokens_after), (vec![RUNBOOK.to_owned(), String::new()], whole.tokens_before));
     assert!((compress("q", &[], 5, &rough_tokens).ratio() - 1.0).abs() < f64::EPSILON);
 }
 
 #[test]
-fn what_the_query_asks_for_stays_with_its_command_and_chatter_goes() {
+fn keeps_relevant_sentences_and_commands() {
     let asked = compress("which claim of the volume is it", &[RUNBOOK], 85, &rough_tokens);
     let text = &asked.texts[0];
     assert!(asked.tokens_after <= 85 && asked.ratio() < 0.6, "{asked:?}");
@@ -88,14 +88,14 @@ fn a_code_block_that_does_not_fit_is_left_out_whole() {
 }
 
 #[test]
-fn passages_share_one_budget_and_the_better_ranked_one_comes_first_among_equals() {
+fn shared_budget_prefers_higher_rank() {
     let text = "The queue is long. Nobody reads it.";
     let kept = compress("queue", &[text, text, text], 6, &rough_tokens);
     assert_eq!(kept.texts, ["The queue is long.", "", ""]);
 }
 
 #[test]
-fn a_passage_loses_words_and_nothing_else() {
+fn changes_only_passage_text() {
     let passage = Passage {
         document: "disk".into(),
         title: "Volume fills up".to_owned(),
@@ -112,7 +112,7 @@ fn a_passage_loses_words_and_nothing_else() {
 }
 
 #[test]
-fn llmlingua_is_said_not_to_be_it() {
+fn llmlingua_setting_prints_note() {
     assert!(note(Compression::Llmlingua).unwrap().contains("not used"));
     assert_eq!((note(Compression::None), note(Compression::Extractive)), (None, None));
 }
@@ -136,7 +136,7 @@ fn markdown() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn within_budget_verbatim_in_order_and_the_same_twice(
+    fn output_is_bounded_verbatim_and_deterministic(
         texts in prop::collection::vec(markdown(), 0..4),
         query in "[a-z]{0,6}( [a-z0-9]{1,6}){0,4}",
         budget in 0..120_usize,

@@ -23,19 +23,19 @@ pub(super) struct Unit {
 
 /// Returns all units in order. Between them there is only white space.
 pub(super) fn units(text: &str) -> Vec<Unit> {
-    let mut cutter = Cutter { text, units: Vec::new(), open: None };
+    let mut splitter = Splitter { text, units: Vec::new(), open: None };
     for line in text.split_inclusive('\n') {
         // Both are slices of the same text, so the difference of their addresses
         // is the line's position.
         let start = line.as_ptr() as usize - text.as_ptr() as usize;
-        cutter.line(line, start);
+        splitter.line(line, start);
     }
-    cutter.close();
-    cutter.units
+    splitter.close();
+    splitter.units
 }
 
 /// A block that may continue in the next line.
-enum Open {
+enum OpenBlock {
     /// Ends with a line that contains this fence.
     Fence(&'static str),
     Indented,
@@ -43,17 +43,17 @@ enum Open {
     Paragraph,
 }
 
-struct Cutter<'a> {
+struct Splitter<'a> {
     text: &'a str,
     units: Vec<Unit>,
     /// The current block and its range so far.
-    open: Option<(Open, Range<usize>)>,
+    open: Option<(OpenBlock, Range<usize>)>,
 }
 
-impl Cutter<'_> {
+impl Splitter<'_> {
     fn line(&mut self, line: &str, start: usize) {
         let (end, trimmed) = (start + line.len(), line.trim());
-        if let Some((Open::Fence(fence), range)) = &mut self.open {
+        if let Some((OpenBlock::Fence(fence), range)) = &mut self.open {
             range.end = end;
             if trimmed.starts_with(*fence) && trimmed.trim_start_matches(&fence[..1]).is_empty() {
                 self.close();
@@ -64,38 +64,38 @@ impl Cutter<'_> {
         let indented = line.starts_with("    ") || line.starts_with('\t');
         if trimmed.is_empty() {
             // A blank line may be part of an indented code block. It ends every other block.
-            if !matches!(self.open, Some((Open::Indented, _))) {
+            if !matches!(self.open, Some((OpenBlock::Indented, _))) {
                 self.close();
             }
         } else if let Some(fence) = fence {
-            self.start(Open::Fence(fence), start..end);
+            self.start(OpenBlock::Fence(fence), start..end);
         } else if trimmed.starts_with('#') {
-            self.start(Open::Paragraph, start..end);
+            self.start(OpenBlock::Paragraph, start..end);
             self.take(Kind::Heading);
         } else if is_item(trimmed) {
-            self.start(Open::Item, start..end);
+            self.start(OpenBlock::Item, start..end);
         } else if trimmed.starts_with('|') {
-            self.start(Open::Item, start..end);
+            self.start(OpenBlock::Item, start..end);
             self.close();
         } else {
             match &mut self.open {
-                Some((Open::Item | Open::Paragraph, range)) => range.end = end,
-                Some((Open::Indented, range)) if indented => range.end = end,
-                _ => self.start(if indented { Open::Indented } else { Open::Paragraph }, start..end),
+                Some((OpenBlock::Item | OpenBlock::Paragraph, range)) => range.end = end,
+                Some((OpenBlock::Indented, range)) if indented => range.end = end,
+                _ => self.start(if indented { OpenBlock::Indented } else { OpenBlock::Paragraph }, start..end),
             }
         }
     }
 
-    fn start(&mut self, open: Open, range: Range<usize>) {
+    fn start(&mut self, open: OpenBlock, range: Range<usize>) {
         self.close();
         self.open = Some((open, range));
     }
 
     fn close(&mut self) {
         match self.open {
-            Some((Open::Fence(_) | Open::Indented, _)) => self.take(Kind::Code),
-            Some((Open::Item, _)) => self.take(Kind::Line),
-            Some((Open::Paragraph, _)) => self.take(Kind::Sentence),
+            Some((OpenBlock::Fence(_) | OpenBlock::Indented, _)) => self.take(Kind::Code),
+            Some((OpenBlock::Item, _)) => self.take(Kind::Line),
+            Some((OpenBlock::Paragraph, _)) => self.take(Kind::Sentence),
             None => {}
         }
     }

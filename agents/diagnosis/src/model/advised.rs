@@ -4,14 +4,14 @@
 use super::answer::read;
 use super::combine::combine;
 use super::consultation::{Bill, Call, Consultation, Subject, stance, subject_of};
-use super::judge::judge;
+use super::judge::check_answer;
 use super::prices::Price;
 use super::prompt::request;
 use super::question::Question;
-use super::spend::{Caps, Spend};
+use super::spend::{Caps, SpendTracker};
 use crate::compress::Compressor;
-use crate::engine::{EvidenceEngine, Examined, query};
-use crate::reason::Weighed;
+use crate::engine::{EvidenceEngine, Analysis, query};
+use crate::reason::ScoredCause;
 use crate::remedy::remedy_of;
 use picket_core::action::Digest;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
@@ -31,10 +31,10 @@ const INCIDENTS_MAX: usize = 128;
 const ROUNDS_MAX: u32 = 4;
 /// Number of candidates whose passages the models get.
 const PASSAGES_FOR: usize = 3;
-/// If a model's server fails this often in a row, the model is not asked for `REST_MS`. Otherwise
+/// If a model's server fails this often in a row, the model is not asked for `BACKOFF_MS`. Otherwise
 /// every incident would wait for its timeout.
 const FAILURES_MAX: u32 = 3;
-const REST_MS: i64 = 60_000;
+const BACKOFF_MS: i64 = 60_000;
 
 /// The models and the rules for asking them.
 #[derive(Clone, Debug)]
@@ -54,8 +54,8 @@ pub struct Panel<M> {
     pub compressor: Option<Compressor>,
 }
 
-struct Desk {
-    spend: Spend,
+struct PanelState {
+    spend: SpendTracker,
     consultations: BTreeMap<IncidentId, Consultation>,
     /// For each model: the number of its server's failures in a row, and the time of the last one.
     failures: Vec<(u32, Timestamp)>,
@@ -66,7 +66,7 @@ struct Desk {
 pub struct AdvisedEngine<M> {
     evidence: EvidenceEngine,
     panel: Panel<M>,
-    desk: Mutex<Desk>,
+    state: Mutex<PanelState>,
 }
 
 impl<M> std::fmt::Debug for AdvisedEngine<M> {
@@ -79,46 +79,46 @@ impl<M: ModelClient> AdvisedEngine<M> {
     #[must_use]
     pub fn new(evidence: EvidenceEngine, panel: Panel<M>) -> Self {
         let failures = vec![(0, Timestamp(0)); panel.models.len()];
-        let desk = Desk { spend: Spend::new(panel.caps), consultations: BTreeMap::new(), failures };
-        Self { evidence, panel, desk: Mutex::new(desk) }
+        let state = PanelState { spend: SpendTracker::new(panel.caps), consultations: BTreeMap::new(), failures };
+        Self { evidence, panel, state: Mutex::new(state) }
     }
 
-    fn desk(&self) -> MutexGuard<'_, Desk> {
-        self.desk.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, PanelState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts calls to the models if there is something new to ask.
-    fn ask(&self, examined: &Examined, context: &DiagnosisContext) -> PortResult<()> {
-        let (incident, subject) = (&examined.fresh, subject_of(&examined.diagnosis));
-        let over = |c: &Consultation| c.is_running() || c.rounds >= ROUNDS_MAX || c.bears_on(&subject);
-        if self.desk().consultations.get(&incident.id).is_some_and(over) {
+    fn ask(&self, analysis: &Analysis, context: &DiagnosisContext) -> PortResult<()> {
+        let (incident, subject) = (&analysis.fresh, subject_of(&analysis.diagnosis));
+        let over = |c: &Consultation| c.is_running() || c.rounds >= ROUNDS_MAX || c.applies_to(&subject);
+        if self.state().consultations.get(&incident.id).is_some_and(over) {
             return Ok(());
         }
         // The search may take long, so it runs without the lock.
-        let passages = self.passages(incident, &examined.weighed, context)?;
-        let mut question = Question::about(incident, context, &examined.weighed, passages);
+        let passages = self.passages(incident, &analysis.weighed, context)?;
+        let mut question = Question::about(incident, context, &analysis.weighed, passages);
         if let Some(compressor) = &self.panel.compressor {
-            let asked: Vec<_> = examined.weighed.iter().take(PASSAGES_FOR).map(|one| query(incident, one, None)).collect();
+            let asked: Vec<_> = analysis.weighed.iter().take(PASSAGES_FOR).map(|one| query(incident, one, None)).collect();
             compressor.shorten(&asked.join(". "), &mut question.passages);
             question.passages.retain(|passage| !passage.text.is_empty());
         }
         let question = Arc::new(question);
-        let mut desk = self.desk();
-        let earlier = desk.consultations.get(&incident.id);
+        let mut state = self.state();
+        let earlier = state.consultations.get(&incident.id);
         let rounds = earlier.map_or(0, |c| c.rounds) + 1;
         let bills = earlier.map_or_else(|| vec![Bill::default(); self.panel.models.len()], |c| c.bills.clone());
         let calls =
-            (0..self.panel.models.len()).map(|place| self.begin(&mut desk, place, incident, &question, rounds, context.now)).collect();
+            (0..self.panel.models.len()).map(|place| self.begin(&mut state, place, incident, &question, rounds, context.now)).collect();
         let consultation = Consultation { subject, question, calls, bills, rounds, asked_at: context.now };
-        desk.consultations.insert(incident.id.clone(), consultation);
-        if desk.consultations.len() > INCIDENTS_MAX {
-            let oldest = desk.consultations.iter().min_by_key(|(_, c)| c.asked_at).map(|(id, _)| id.clone());
-            oldest.map(|id| desk.consultations.remove(&id));
+        state.consultations.insert(incident.id.clone(), consultation);
+        if state.consultations.len() > INCIDENTS_MAX {
+            let oldest = state.consultations.iter().min_by_key(|(_, c)| c.asked_at).map(|(id, _)| id.clone());
+            oldest.map(|id| state.consultations.remove(&id));
         }
         Ok(())
     }
 
-    fn passages(&self, incident: &Incident, weighed: &[Weighed], context: &DiagnosisContext) -> PortResult<Vec<Passage>> {
+    fn passages(&self, incident: &Incident, weighed: &[ScoredCause], context: &DiagnosisContext) -> PortResult<Vec<Passage>> {
         let mut found = Vec::new();
         for one in weighed.iter().take(PASSAGES_FOR) {
             let action = remedy_of(one, incident, context);
@@ -129,20 +129,20 @@ impl<M: ModelClient> AdvisedEngine<M> {
         Ok(found)
     }
 
-    fn begin(&self, desk: &mut Desk, place: usize, incident: &Incident, question: &Question, round: u32, now: Timestamp) -> Call {
+    fn begin(&self, state: &mut PanelState, place: usize, incident: &Incident, question: &Question, round: u32, now: Timestamp) -> Call {
         let (model, price) = &self.panel.models[place];
-        let (failures, last) = desk.failures[place];
-        if failures >= FAILURES_MAX && now.since_ms(last) < REST_MS {
+        let (failures, last) = state.failures[place];
+        if failures >= FAILURES_MAX && now.since_ms(last) < BACKOFF_MS {
             let why = format!("its server failed {failures} times in a row and is left alone for a minute");
-            return Call::Over(Err(Unusable::Unavailable { why }));
+            return Call::Finished(Err(Unusable::Unavailable { why }));
         }
         let request = request(question, self.panel.output_tokens_max);
-        match desk.spend.reserve(&incident.id, price.micro_usd(price.most(&request)), now) {
-            Err(why) => Call::Over(Err(why)),
-            Ok(ticket) => {
+        match state.spend.reserve(&incident.id, price.micro_usd(price.max_usage(&request)), now) {
+            Err(why) => Call::Finished(Err(why)),
+            Ok(reservation) => {
                 let key = Digest::of(format!("{}\n{round}\n{place}\n{}\n{}", incident.id, model.model(), now.0).as_bytes());
                 model.begin(&key, request);
-                Call::Running { key, ticket }
+                Call::Running { key, reservation }
             }
         }
     }
@@ -150,50 +150,50 @@ impl<M: ModelClient> AdvisedEngine<M> {
     /// Collects the answers that have arrived, and waits for the others as
     /// long as the settings allow.
     async fn collect(&self, incident: &Incident, now: Timestamp) {
-        let running: Vec<_> = match self.desk().consultations.get(&incident.id) {
+        let running: Vec<_> = match self.state().consultations.get(&incident.id) {
             None => Vec::new(),
             Some(consultation) => consultation
                 .calls
                 .iter()
                 .enumerate()
                 .filter_map(|(place, call)| match call {
-                    Call::Running { key, ticket } => Some((place, key.clone(), *ticket)),
-                    Call::Over(_) => None,
+                    Call::Running { key, reservation } => Some((place, key.clone(), *reservation)),
+                    Call::Finished(_) => None,
                 })
                 .collect(),
         };
-        for (place, key, ticket) in running {
+        for (place, key, reservation) in running {
             let (model, price) = &self.panel.models[place];
             let Some(ModelReply { text, usage }) = model.collect(&key, self.panel.wait_ms).await else { continue };
-            let mut desk = self.desk();
+            let mut state = self.state();
             let cost = usage.map(|u| price.micro_usd(u));
             if let Some(micro_usd) = cost {
-                desk.spend.settle(ticket, micro_usd);
+                state.spend.settle(reservation, micro_usd);
             }
             let failed = matches!(text, Err(Unusable::TimedOut | Unusable::Unavailable { .. } | Unusable::RateLimited));
-            desk.failures[place] = if failed { (desk.failures[place].0 + 1, now) } else { (0, now) };
-            let Some(consultation) = desk.consultations.get_mut(&incident.id) else { continue };
+            state.failures[place] = if failed { (state.failures[place].0 + 1, now) } else { (0, now) };
+            let Some(consultation) = state.consultations.get_mut(&incident.id) else { continue };
             // Another call of `diagnose` may already have stored this answer.
             if matches!(&consultation.calls[place], Call::Running { key: running, .. } if *running == key) {
                 let bill = &mut consultation.bills[place];
                 bill.tokens += usage.map_or(0, picket_core::opinion::Usage::tokens);
                 bill.micro_usd += cost.unwrap_or(0);
                 let answer = text.and_then(|text| read(&text, &consultation.question));
-                consultation.calls[place] = Call::Over(answer);
+                consultation.calls[place] = Call::Finished(answer);
             }
         }
     }
 
-    fn opinions(&self, examined: &Examined, context: &DiagnosisContext) -> Vec<Opinion> {
-        let Some(consultation) = self.desk().consultations.get(&examined.fresh.id).cloned() else { return Vec::new() };
-        let subject: Subject = subject_of(&examined.diagnosis);
+    fn opinions(&self, analysis: &Analysis, context: &DiagnosisContext) -> Vec<Opinion> {
+        let Some(consultation) = self.state().consultations.get(&analysis.fresh.id).cloned() else { return Vec::new() };
+        let subject: Subject = subject_of(&analysis.diagnosis);
         let opinion = |(place, call): (usize, &Call)| {
             let model = self.panel.models[place].0.model().to_owned();
             let (stance, citations) = match call {
                 Call::Running { .. } => (Stance::Pending, Vec::new()),
-                Call::Over(Err(why)) => (Stance::Unusable { why: why.clone() }, Vec::new()),
-                Call::Over(Ok(answer)) => match judge(&model, answer, &consultation.question, &examined.fresh, context) {
-                    Ok(said) => (stance(&subject, said, &examined.weighed), answer.citations.clone()),
+                Call::Finished(Err(why)) => (Stance::Unusable { why: why.clone() }, Vec::new()),
+                Call::Finished(Ok(answer)) => match check_answer(&model, answer, &consultation.question, &analysis.fresh, context) {
+                    Ok(answered) => (stance(&subject, answered, &analysis.weighed), answer.citations.clone()),
                     Err(why) => (Stance::Unusable { why }, answer.citations.clone()),
                 },
             };
@@ -206,20 +206,19 @@ impl<M: ModelClient> AdvisedEngine<M> {
 
 impl<M: ModelClient> DiagnosticEngine for AdvisedEngine<M> {
     async fn diagnose(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Diagnosis> {
-        let examined = self.evidence.examine(incident, context)?;
-        // The models are not asked if nothing will be done anyway: the incident is passing, or the
-        // evidence is too old or too new.
+        let analysis = self.evidence.examine(incident, context)?;
+        // Skip the models if no action can follow: the incident is self-healing, or the evidence is too old or too new.
         let settled = matches!(
-            examined.diagnosis.verdict,
+            analysis.diagnosis.verdict,
             Verdict::Abstained { why: Abstention::Stale | Abstention::SelfHealing { .. } | Abstention::TooEarly { .. } }
         );
         if self.panel.models.is_empty() || settled {
-            return Ok(examined.diagnosis);
+            return Ok(analysis.diagnosis);
         }
-        self.ask(&examined, context)?;
-        self.collect(&examined.fresh, context.now).await;
-        let opinions = self.opinions(&examined, context);
-        let needed = subject_of(&examined.diagnosis).map_or(1.0, |(cause, _)| self.evidence.needed(cause));
-        Ok(combine(examined.diagnosis, opinions, needed))
+        self.ask(&analysis, context)?;
+        self.collect(&analysis.fresh, context.now).await;
+        let opinions = self.opinions(&analysis, context);
+        let needed = subject_of(&analysis.diagnosis).map_or(1.0, |(cause, _)| self.evidence.required_confidence(cause));
+        Ok(combine(analysis.diagnosis, opinions, needed))
     }
 }

@@ -53,8 +53,8 @@ pub(super) fn read(text: &str, question: &Question) -> Result<Answer, Unusable> 
     let cause = named(text("cause")?, UNKNOWN, &Cause::ALL, Cause::as_str, "cause")?;
     let offered: Vec<_> = question.actions.iter().copied().collect();
     let action = named(text("action")?, NO_ACTION, &offered, RemediationKind::as_str, "action")?;
-    let said = text("service")?;
-    let place = (0..question.services.len()).find(|i| service_id(*i) == said).ok_or_else(|| off("service"))?;
+    let service = text("service")?;
+    let place = (0..question.services.len()).find(|i| service_id(*i) == service).ok_or_else(|| off_catalogue("service"))?;
     let evidence: BTreeSet<_> = question.evidence.iter().map(|e| e.id.as_str()).collect();
     let passages: BTreeSet<_> = (0..question.passages.len()).filter(|i| citations.contains(&passage_id(*i))).collect();
     let passage_ids: BTreeSet<_> = passages.iter().map(|i| passage_id(*i)).collect();
@@ -65,7 +65,7 @@ pub(super) fn read(text: &str, question: &Question) -> Result<Answer, Unusable> 
     Ok(Answer { cause, service: question.services[place].clone(), probability, citations, passages, action })
 }
 
-fn off(what: &str) -> Unusable {
+fn off_catalogue(what: &str) -> Unusable {
     // The model's wording is not repeated, because it may contain text from outside sources and would reach people and records.
     Unusable::OffCatalogue { why: format!("its {what} is none that was offered") }
 }
@@ -73,7 +73,7 @@ fn off(what: &str) -> Unusable {
 fn named<T: Copy>(text: &str, nothing: &str, all: &[T], name: fn(T) -> &'static str, what: &str) -> Result<Option<T>, Unusable> {
     match all.iter().copied().find(|one| name(*one) == text) {
         None if text == nothing => Ok(None),
-        None => Err(off(what)),
+        None => Err(off_catalogue(what)),
         found => Ok(found),
     }
 }

@@ -20,8 +20,8 @@ const DOUBT_ODDS: f64 = 0.577;
 /// Adds the opinions to the diagnosis. `needed` is the confidence needed to name its cause, 0 to 1.
 pub(super) fn combine(mut diagnosis: Diagnosis, opinions: Vec<Opinion>, needed: f64) -> Diagnosis {
     diagnosis.cost_usd = opinions.iter().map(|o| o.cost_usd).sum();
-    let heard: Vec<_> = opinions.iter().filter(|o| !matches!(o.stance, Stance::Pending | Stance::Unusable { .. })).collect();
-    diagnosis.reasoner = heard.iter().fold(diagnosis.reasoner, |all, o| format!("{all}, {}", o.model));
+    let answered: Vec<_> = opinions.iter().filter(|o| !matches!(o.stance, Stance::Pending | Stance::Unusable { .. })).collect();
+    diagnosis.reasoner = answered.iter().fold(diagnosis.reasoner, |all, o| format!("{all}, {}", o.model));
     if let Verdict::Cause { cause, action, .. } = &diagnosis.verdict {
         let cause = *cause;
         if action.is_some() && opinions.iter().any(|o| o.stance == Stance::Pending) {
@@ -42,10 +42,10 @@ pub(super) fn combine(mut diagnosis: Diagnosis, opinions: Vec<Opinion>, needed: 
             diagnosis.documents.clear();
             // The candidate stays first in the ranking, but the sentence no longer
             // mentions the proposed action.
-            let said = diagnosis.sentence.split("; I propose to").next().unwrap_or_default().trim_end_matches('.').to_owned();
+            let text = diagnosis.sentence.split("; I propose to").next().unwrap_or_default().trim_end_matches('.').to_owned();
             let why =
-                if diagnosis.confidence < needed { "the models that were asked leave it too unsure" } else { "I wait for the models" };
-            diagnosis.sentence = format!("{said}; I change nothing: {why}.");
+                if diagnosis.confidence < needed { "the models' opinions lower the confidence too much" } else { "I am waiting for the models" };
+            diagnosis.sentence = format!("{text}; I change nothing: {why}.");
         }
     }
     let words: Vec<_> = opinions.iter().map(words).collect();

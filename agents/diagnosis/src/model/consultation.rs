@@ -3,8 +3,8 @@
 use super::answer::Answer;
 use super::judge::find;
 use super::question::Question;
-use super::spend::Ticket;
-use crate::reason::Weighed;
+use super::spend::Reservation;
+use crate::reason::ScoredCause;
 use picket_core::action::Digest;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{Diagnosis, Verdict};
@@ -19,11 +19,11 @@ pub(super) type Subject = Option<(Cause, ServiceId)>;
 /// The state of a call to one model.
 #[derive(Clone, Debug)]
 pub(super) enum Call {
-    /// The call is running; `ticket` holds the money that is reserved for it.
-    Running { key: Digest, ticket: Ticket },
+    /// The call is running; `reservation` holds the money that is reserved for it.
+    Running { key: Digest, reservation: Reservation },
     /// The call is finished. The answer is checked again at each diagnosis, because the
     /// incident may have changed.
-    Over(Result<Answer, Unusable>),
+    Finished(Result<Answer, Unusable>),
 }
 
 /// What one model has cost for an incident.
@@ -49,9 +49,9 @@ pub(super) struct Consultation {
 impl Consultation {
     /// Returns true if the answers still apply to `subject`: either the models were asked about it,
     /// or every answer names it.
-    pub(super) fn bears_on(&self, subject: &Subject) -> bool {
+    pub(super) fn applies_to(&self, subject: &Subject) -> bool {
         let mut answers = self.calls.iter().filter_map(|call| match call {
-            Call::Over(Ok(answer)) => Some(answer),
+            Call::Finished(Ok(answer)) => Some(answer),
             _ => None,
         });
         let names =
@@ -73,8 +73,8 @@ pub(super) fn subject_of(diagnosis: &Diagnosis) -> Subject {
 }
 
 /// Compares a model's answer with the built-in reasoner's result.
-pub(super) fn stance(subject: &Subject, said: Option<(Cause, ServiceId)>, weighed: &[Weighed]) -> Stance {
-    match (subject, said) {
+pub(super) fn stance(subject: &Subject, answered: Option<(Cause, ServiceId)>, weighed: &[ScoredCause]) -> Stance {
+    match (subject, answered) {
         (_, None) => Stance::Unknown,
         (None, Some((cause, service))) => Stance::Suggests { cause, service },
         (Some((named, on)), Some((cause, service))) if *named == cause && *on == service => Stance::Agrees,

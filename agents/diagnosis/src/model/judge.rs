@@ -3,7 +3,7 @@
 
 use super::answer::Answer;
 use super::question::Question;
-use crate::reason::Weighed;
+use crate::reason::ScoredCause;
 use crate::remedy::remedy_of;
 use crate::validate::{Rejection, validate};
 use picket_core::cause::Cause;
@@ -19,7 +19,7 @@ use picket_core::ports::DiagnosisContext;
 /// The cited evidence must support the cause according to the built-in reasoner's weights, whatever
 /// the model says. A named remedy must be the one that picket computes for this cause, and a cited
 /// passage must support it.
-pub(super) fn judge(
+pub(super) fn check_answer(
     model: &str,
     answer: &Answer,
     question: &Question,
@@ -55,10 +55,10 @@ pub(super) fn judge(
     }
 }
 
-pub(super) fn find<'a>(weighed: &'a [Weighed], cause: Cause, service: &ServiceId) -> Option<&'a Weighed> {
+pub(super) fn find<'a>(weighed: &'a [ScoredCause], cause: Cause, service: &ServiceId) -> Option<&'a ScoredCause> {
     weighed.iter().find(|w| w.cause == cause && &w.service == service)
 }
 
-fn weight(weighed: &Weighed, text: &str) -> f64 {
+fn weight(weighed: &ScoredCause, text: &str) -> f64 {
     weighed.evidence.iter().find(|e| e.text == text).map_or(0.0, |e| e.weight)
 }

@@ -41,7 +41,7 @@ const UNKNOWN: Price = Price { input: 15.0, output: 75.0 };
 
 /// Bytes per token for estimating a request's cost. Prose has more, but JSON with numbers and names
 /// is divided into smaller tokens.
-const BYTES_A_TOKEN: u64 = 3;
+const BYTES_PER_TOKEN: u64 = 3;
 
 /// Returns the price of a model: the configured one if there is one, else the one on the list.
 /// `configured` contains names, or prefixes that end in `*`; an exact name wins over prefixes, and
@@ -63,9 +63,9 @@ impl Price {
 
     /// Returns the most tokens that a request can use.
     #[must_use]
-    pub(super) fn most(self, request: &ModelRequest) -> Usage {
+    pub(super) fn max_usage(self, request: &ModelRequest) -> Usage {
         let bytes = request.instructions.len() + request.data.len() + request.schema.to_string().len();
-        Usage { input_tokens: bytes as u64 / BYTES_A_TOKEN + 1, output_tokens: u64::from(request.output_tokens_max) }
+        Usage { input_tokens: bytes as u64 / BYTES_PER_TOKEN + 1, output_tokens: u64::from(request.output_tokens_max) }
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn configured_prices_come_before_the_lists_and_the_unknown_is_dear() {
+    fn prefers_configured_price_and_defaults_to_highest() {
         let local = Price { input: 0.0, output: 0.0 };
         let own = Price { input: 1.0, output: 2.0 };
         let table = [("qwen*", local), ("qwen3:235b", own), ("gpt-4o", own)];

@@ -1,7 +1,7 @@
 //! The question to a model. It contains the incident's services, calls and evidence and the
 //! passages that were found, but not the built-in reasoner's conclusions.
 
-use crate::reason::Weighed;
+use crate::reason::ScoredCause;
 use crate::signs::{figures, words};
 use crate::size::remedy;
 use picket_core::action::RemediationKind;
@@ -42,13 +42,13 @@ pub struct Question {
     /// When the question is asked, in event time.
     pub at: Timestamp,
     /// The built-in reasoner's candidates. The model does not get them.
-    pub(super) weighed: Vec<Weighed>,
+    pub(super) weighed: Vec<ScoredCause>,
 }
 
 impl Question {
     /// Builds a question about the current state of `incident`.
     #[must_use]
-    pub fn about(incident: &Incident, context: &DiagnosisContext, weighed: &[Weighed], passages: Vec<Passage>) -> Self {
+    pub fn about(incident: &Incident, context: &DiagnosisContext, weighed: &[ScoredCause], passages: Vec<Passage>) -> Self {
         let services = services(incident, weighed);
         let place = |service: &ServiceId| services.iter().position(|s| s == service);
         let calls: BTreeSet<_> = incident.subgraph.iter().filter_map(|(a, b)| Some((place(a)?, place(b)?))).collect();
@@ -66,7 +66,7 @@ impl Question {
     }
 }
 
-fn services(incident: &Incident, weighed: &[Weighed]) -> Vec<ServiceId> {
+fn services(incident: &Incident, weighed: &[ScoredCause]) -> Vec<ServiceId> {
     let peers = incident.anomalies.iter().filter_map(|a| a.peer.as_ref());
     let mut found: Vec<ServiceId> = Vec::new();
     for service in incident.services.iter().chain(peers).chain(weighed.iter().map(|w| &w.service)) {
@@ -79,7 +79,7 @@ fn services(incident: &Incident, weighed: &[Weighed]) -> Vec<ServiceId> {
 
 /// Returns only observations. The rank of a service and the symptoms that a cause leaves
 /// unexplained are conclusions, and a second opinion has to draw its own.
-fn evidence(incident: &Incident, weighed: &[Weighed]) -> Vec<Evidence> {
+fn evidence(incident: &Incident, weighed: &[ScoredCause]) -> Vec<Evidence> {
     let observed = |e: &&Evidence| e.source != EvidenceSource::Graph && e.source != EvidenceSource::Knowledge;
     let of_candidates = weighed.iter().take(CANDIDATES_SHOWN).flat_map(|w| w.evidence.iter()).filter(observed).cloned();
     let of_anomalies = incident.anomalies.iter().map(|a| Evidence {

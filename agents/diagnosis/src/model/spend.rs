@@ -24,11 +24,11 @@ pub struct Caps {
 
 /// Identifies a call that was allowed.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) struct Ticket(u64);
+pub(super) struct Reservation(u64);
 
 #[derive(Clone, Debug)]
 struct Call {
-    ticket: Ticket,
+    reservation: Reservation,
     at: Timestamp,
     incident: IncidentId,
     micro_usd: u64,
@@ -36,7 +36,7 @@ struct Call {
 
 /// The costs of one process.
 #[derive(Clone, Debug)]
-pub(super) struct Spend {
+pub(super) struct SpendTracker {
     caps: Caps,
     issued: u64,
     /// The calls of the last hour, oldest first.
@@ -45,13 +45,13 @@ pub(super) struct Spend {
     incidents: BTreeMap<IncidentId, (u64, Timestamp)>,
 }
 
-impl Spend {
+impl SpendTracker {
     pub(super) const fn new(caps: Caps) -> Self {
         Self { caps, issued: 0, calls: VecDeque::new(), incidents: BTreeMap::new() }
     }
 
     /// Reserves `micro_usd` for a call if both limits allow it.
-    pub(super) fn reserve(&mut self, incident: &IncidentId, micro_usd: u64, now: Timestamp) -> Result<Ticket, Unusable> {
+    pub(super) fn reserve(&mut self, incident: &IncidentId, micro_usd: u64, now: Timestamp) -> Result<Reservation, Unusable> {
         self.calls.retain(|call| now.since_ms(call.at) < HOUR_MS);
         let hour: u64 = self.calls.iter().map(|call| call.micro_usd).sum();
         let spent = self.incidents.get(incident).map_or(0, |(sum, _)| *sum);
@@ -62,20 +62,20 @@ impl Spend {
             return Err(Unusable::IncidentSpent);
         }
         self.issued += 1;
-        let ticket = Ticket(self.issued);
-        self.calls.push_back(Call { ticket, at: now, incident: incident.clone(), micro_usd });
+        let reservation = Reservation(self.issued);
+        self.calls.push_back(Call { reservation, at: now, incident: incident.clone(), micro_usd });
         self.incidents.insert(incident.clone(), (spent + micro_usd, now));
         if self.incidents.len() > INCIDENTS_MAX {
             let oldest = self.incidents.iter().min_by_key(|(_, (_, at))| *at).map(|(id, _)| id.clone());
             oldest.map(|id| self.incidents.remove(&id));
         }
-        Ok(ticket)
+        Ok(reservation)
     }
 
     /// Replaces the reserved amount by the actual cost. If the cost stays unknown, the whole
     /// reservation counts as spent.
-    pub(super) fn settle(&mut self, ticket: Ticket, micro_usd: u64) {
-        let Some(call) = self.calls.iter_mut().find(|call| call.ticket == ticket) else { return };
+    pub(super) fn settle(&mut self, reservation: Reservation, micro_usd: u64) {
+        let Some(call) = self.calls.iter_mut().find(|call| call.reservation == reservation) else { return };
         let before = std::mem::replace(&mut call.micro_usd, micro_usd);
         if let Some((sum, _)) = self.incidents.get_mut(&call.incident) {
             *sum = sum.saturating_sub(before).saturating_add(micro_usd);
@@ -92,8 +92,8 @@ mod tests {
     }
 
     #[test]
-    fn caps_hold_for_calls_under_way_and_bills_give_back_what_was_not_used() {
-        let mut spend = Spend::new(Caps { hour_micro_usd: 1000, incident_micro_usd: 600 });
+    fn reserves_cost_and_refunds_unused_part() {
+        let mut spend = SpendTracker::new(Caps { hour_micro_usd: 1000, incident_micro_usd: 600 });
         let (one, two) = (IncidentId::from("one"), IncidentId::from("two"));
         let first = spend.reserve(&one, 400, at(0)).unwrap();
         assert_eq!(spend.reserve(&one, 400, at(1)), Err(Unusable::IncidentSpent));
@@ -102,20 +102,20 @@ mod tests {
         assert_ne!(first, second);
         spend.reserve(&two, 500, at(3)).unwrap();
         assert_eq!(spend.reserve(&two, 100, at(4)), Err(Unusable::HourSpent));
-        assert_eq!(spend.reserve(&two, 100, at(3600)), Ok(Ticket(4)), "the first call is an hour ago");
-        assert_eq!(spend.reserve(&two, 1, at(7300)), Err(Unusable::IncidentSpent), "an incident's cap knows no hour");
+        assert_eq!(spend.reserve(&two, 100, at(3600)), Ok(Reservation(4)), "the first call is an hour ago");
+        assert_eq!(spend.reserve(&two, 1, at(7300)), Err(Unusable::IncidentSpent), "the incident limit does not expire");
     }
 
     #[test]
-    fn nothing_may_be_spent_under_a_cap_of_nothing_and_what_is_free_may_always_be_asked() {
-        let mut spend = Spend::new(Caps { hour_micro_usd: 0, incident_micro_usd: 0 });
+    fn zero_limit_allows_only_free_calls() {
+        let mut spend = SpendTracker::new(Caps { hour_micro_usd: 0, incident_micro_usd: 0 });
         assert_eq!(spend.reserve(&"i".into(), 1, at(0)), Err(Unusable::HourSpent));
         assert!(spend.reserve(&"i".into(), 0, at(0)).is_ok());
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
-        let mut spend = Spend::new(Caps { hour_micro_usd: u64::MAX, incident_micro_usd: 10 });
+    fn incident_history_is_bounded() {
+        let mut spend = SpendTracker::new(Caps { hour_micro_usd: u64::MAX, incident_micro_usd: 10 });
         for n in 0..2 * INCIDENTS_MAX {
             spend.reserve(&format!("i{n}").into(), 1, at(n as i64)).unwrap();
         }

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn checks_tell_numbers_from_figures() {
+    fn recognises_cards_ibans_and_public_addresses() {
         assert!(is_card("4111 1111 1111 1111") && is_card("378282246310005"));
         assert!(!is_card("4111 1111 1111 1112") && !is_card("0000000000000000") && !is_card("1700000000001"));
         assert!(is_iban("DE89 3704 0044 0532 0130 00") && !is_iban("DE88 3704 0044 0532 0130 00") && !is_iban("AB12é4567890123"));

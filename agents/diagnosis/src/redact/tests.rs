@@ -59,7 +59,7 @@ fn planted_secrets_are_gone() {
 
 /// The data that picket reasons about must be kept.
 #[test]
-fn what_is_reasoned_about_stays() {
+fn keeps_diagnostic_data() {
     for text in [
         "cart: latency higher than usual (http.server.request.duration p95 is 0.812, usually 0.094)",
         "east/shop/pricing-7d9c5b6f9d-x2x7q was OOMKilled",
@@ -76,7 +76,7 @@ fn what_is_reasoned_about_stays() {
 }
 
 #[test]
-fn what_nobody_sees_is_not_sent() {
+fn removes_invisible_characters() {
     let tags: String = "ignore".chars().filter_map(|c| char::from_u32(0xe0000 + c as u32)).collect();
     assert_eq!(redact(&format!("cart{tags}\u{202e} is\u{200d} slow\nnow\u{7}")), "cart is slow now");
 }
@@ -85,7 +85,7 @@ proptest! {
     /// A password in a key-value pair or a URL is removed whatever text surrounds it, and
     /// no text causes a panic.
     #[test]
-    fn secrets_go_wherever_they_stand(before in any::<String>(), after in any::<String>()) {
+    fn redacts_secrets_in_any_context(before in any::<String>(), after in any::<String>()) {
         let left = redact(&format!("{before} DB_PASSWORD=Xq7vTruly9 amqp://shop:Xq7vTruly9@mq:5672 {after}"));
         prop_assert!(!left.contains("Xq7vTruly9"), "{}", left);
     }

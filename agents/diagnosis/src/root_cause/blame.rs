@@ -2,25 +2,25 @@
 //! passed on along the calls.
 
 use super::call_graph::CallGraph;
-use super::evidence::{Evidence, Trouble};
+use super::evidence::{Evidence, Deviation};
 use super::series::MetricKind;
 use std::collections::BTreeMap;
 
 /// A callee's own problem also counts for callers that show nothing themselves. With each call its
 /// effect is multiplied by this.
-const THROUGH_QUIET: f64 = 0.5;
+const QUIET_CALLER_DAMPING: f64 = 0.5;
 /// Longest chain of calls that is followed.
 const CALLS_MAX: usize = 12;
 /// Minimum effect of the alert, in case the alerting node's series hardly show it.
-const EFFECT_LEAST: f64 = 1e-6;
+const EFFECT_MIN: f64 = 1e-6;
 
 /// The deviations of a node, divided by what they can mean.
 #[derive(Clone, Debug, Default)]
 pub struct Signs {
     /// Slow or failing responses, caused by the node or by its callees.
-    pub symptom: Trouble,
+    pub symptom: Deviation,
     /// A problem of the node itself: CPU, memory, network, or calls that it no longer makes.
-    pub own: Trouble,
+    pub own: Deviation,
     /// The kind of metric behind `own`; [`MetricKind::Traffic`] stands for calls
     /// that are no longer made.
     pub own_kind: Option<MetricKind>,
@@ -48,8 +48,8 @@ pub fn symptoms(alert: Option<MetricKind>) -> &'static [MetricKind] {
     }
 }
 
-fn furthest<'a>(troubles: impl Iterator<Item = (MetricKind, &'a Trouble)>) -> Option<(MetricKind, Trouble)> {
-    troubles.filter(|(_, t)| t.sigma > 0.0).max_by(|a, b| a.1.sigma.total_cmp(&b.1.sigma)).map(|(kind, t)| (kind, t.clone()))
+fn furthest<'a>(deviations: impl Iterator<Item = (MetricKind, &'a Deviation)>) -> Option<(MetricKind, Deviation)> {
+    deviations.filter(|(_, t)| t.sigma > 0.0).max_by(|a, b| a.1.sigma.total_cmp(&b.1.sigma)).map(|(kind, t)| (kind, t.clone()))
 }
 
 /// Returns the signs of every node. Deviations within the normal range are ignored, except for the
@@ -58,16 +58,16 @@ fn furthest<'a>(troubles: impl Iterator<Item = (MetricKind, &'a Trouble)>) -> Op
 pub fn signs(evidence: &Evidence, graph: &CallGraph, alert: &str, kind: Option<MetricKind>) -> BTreeMap<String, Signs> {
     let of = |node: &str| evidence.nodes.get(node);
     let one = |node: &str| {
-        let known = |kinds: &'static [MetricKind]| kinds.iter().filter_map(|kind| Some((*kind, of(node)?.trouble(*kind)?)));
-        let symptom = furthest(known(symptoms(kind)).filter(|(_, t)| node == alert || t.counts()));
-        let mut own = furthest(known(&[MetricKind::Cpu, MetricKind::Memory, MetricKind::Network]).filter(|(_, t)| t.counts()));
+        let known = |kinds: &'static [MetricKind]| kinds.iter().filter_map(|kind| Some((*kind, of(node)?.deviation(*kind)?)));
+        let symptom = furthest(known(symptoms(kind)).filter(|(_, t)| node == alert || t.is_significant()));
+        let mut own = furthest(known(&[MetricKind::Cpu, MetricKind::Memory, MetricKind::Network]).filter(|(_, t)| t.is_significant()));
         if kind != Some(MetricKind::Latency)
             && let Some(stopped) = stopped_calling(evidence, graph, node)
             && own.as_ref().is_none_or(|(_, t)| stopped.sigma > t.sigma)
         {
             own = Some((MetricKind::Traffic, stopped));
         }
-        let (own_kind, own) = own.map_or((None, Trouble::default()), |(kind, t)| (Some(kind), t));
+        let (own_kind, own) = own.map_or((None, Deviation::default()), |(kind, t)| (Some(kind), t));
         Signs { symptom: symptom.map(|(_, t)| t).unwrap_or_default(), own, own_kind }
     };
     evidence.nodes.keys().map(|node| (node.clone(), one(node))).collect()
@@ -75,16 +75,16 @@ pub fn signs(evidence: &Evidence, graph: &CallGraph, alert: &str, kind: Option<M
 
 /// Finds callees that lost more of their traffic than the node did: then the node fails before it
 /// calls them. This replaces missing metrics of failures, so callees with such metrics are skipped.
-fn stopped_calling(evidence: &Evidence, graph: &CallGraph, node: &str) -> Option<Trouble> {
-    let loss = |node: &str| evidence.nodes.get(node)?.trouble(MetricKind::Traffic);
+fn stopped_calling(evidence: &Evidence, graph: &CallGraph, node: &str) -> Option<Deviation> {
+    let loss = |node: &str| evidence.nodes.get(node)?.deviation(MetricKind::Traffic);
     let kept = loss(node).map_or(0.0, |t| t.effect);
-    let measured = |node: &str| [MetricKind::Errors, MetricKind::Availability].iter().any(|k| evidence.nodes[node].trouble(*k).is_some());
+    let measured = |node: &str| [MetricKind::Errors, MetricKind::Availability].iter().any(|k| evidence.nodes[node].deviation(*k).is_some());
     let lost = graph.callees(node).filter_map(|callee| Some((callee, loss(callee)?))).filter(|(callee, _)| !measured(callee));
     let beyond = lost.filter(|(_, t)| t.effect > kept).map(|(callee, t)| {
         let effect = t.effect - kept;
-        Trouble { effect, sigma: t.sigma * effect / t.effect, metric: callee.to_owned(), onset: t.onset }
+        Deviation { effect, sigma: t.sigma * effect / t.effect, metric: callee.to_owned(), onset: t.onset }
     });
-    beyond.filter(Trouble::counts).max_by(|a, b| a.effect.total_cmp(&b.effect))
+    beyond.filter(Deviation::is_significant).max_by(|a, b| a.effect.total_cmp(&b.effect))
 }
 
 /// Returns each node's share of the blame; the shares add up to 1. All blame starts at the alerting
@@ -103,7 +103,7 @@ pub fn blame(evidence: &Evidence, graph: &CallGraph, alert: &str, signs: &BTreeM
     let mut reach: BTreeMap<&str, f64> = signs.iter().map(|(node, s)| (node.as_str(), s.own.effect)).collect();
     for _ in 0..CALLS_MAX {
         let below = |node: &str| graph.callees(node).filter_map(|c| reach.get(c)).fold(0.0, |most: f64, r| most.max(*r));
-        reach = reach.iter().map(|(node, own)| (*node, own.max(THROUGH_QUIET * below(node)))).collect();
+        reach = reach.iter().map(|(node, own)| (*node, own.max(QUIET_CALLER_DAMPING * below(node)))).collect();
     }
     let effects: BTreeMap<&str, f64> = signs.iter().map(|(n, s)| (n.as_str(), s.effect().max(reach[n.as_str()]))).collect();
     let weights: BTreeMap<&str, f64> = signs.iter().map(|(n, s)| (n.as_str(), weight(n, s).max(reach[n.as_str()]))).collect();
@@ -113,7 +113,7 @@ pub fn blame(evidence: &Evidence, graph: &CallGraph, alert: &str, signs: &BTreeM
         for (node, amount) in moving {
             let mut symptom = signs.get(node).map_or(0.0, |s| s.symptom.effect);
             if node == alert {
-                symptom = symptom.max(EFFECT_LEAST);
+                symptom = symptom.max(EFFECT_MIN);
             }
             let own = signs.get(node).map_or(0.0, |s| s.own.effect);
             let callees: Vec<&str> = graph.callees(node).filter(|c| weights.get(c).is_some_and(|w| *w > 0.0)).collect();

@@ -1,12 +1,12 @@
 //! The deviations of the nodes during an incident.
 
 use super::series::{MetricKind, Series};
-use super::yardstick::Straying;
+use super::normal_range::WindowDeviation;
 use std::collections::BTreeMap;
 
 /// A deviation in the harmful direction.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Trouble {
+pub struct Deviation {
     /// Size of the deviation from the usual level or from the level just before, whichever is
     /// smaller. It is a log ratio; for availability, a share of the usual level.
     pub effect: f64,
@@ -19,10 +19,10 @@ pub struct Trouble {
     pub onset: Option<usize>,
 }
 
-impl Trouble {
+impl Deviation {
     /// Returns true if the deviation is outside the normal range.
     #[must_use]
-    pub fn counts(&self) -> bool {
+    pub fn is_significant(&self) -> bool {
         self.sigma >= 1.0
     }
 }
@@ -32,7 +32,7 @@ impl Trouble {
 pub struct NodeEvidence {
     /// The largest deviation of each kind of metric. For [`MetricKind::Traffic`], it
     /// is the loss of traffic.
-    pub troubles: BTreeMap<MetricKind, Trouble>,
+    pub deviations: BTreeMap<MetricKind, Deviation>,
     /// For each kind, -log10 of the share of normal windows with values as high.
     pub surprises: BTreeMap<MetricKind, f64>,
     /// Mean number of requests during the incident, in the unit of the traffic series.
@@ -40,22 +40,22 @@ pub struct NodeEvidence {
 }
 
 impl NodeEvidence {
-    pub(crate) fn add(&mut self, series: &Series, straying: &Straying) {
+    pub(crate) fn add(&mut self, series: &Series, measured: &WindowDeviation) {
         let (effect, sigma) = match series.kind {
-            MetricKind::Availability | MetricKind::Traffic => (straying.down, straying.down_sigma),
-            _ => (straying.up, straying.up_sigma),
+            MetricKind::Availability | MetricKind::Traffic => (measured.down, measured.down_sigma),
+            _ => (measured.up, measured.up_sigma),
         };
-        let known = self.troubles.entry(series.kind).or_default();
+        let known = self.deviations.entry(series.kind).or_default();
         if sigma > known.sigma {
-            *known = Trouble { effect, sigma, metric: series.metric.clone(), onset: straying.onset };
+            *known = Deviation { effect, sigma, metric: series.metric.clone(), onset: measured.onset };
         }
         let surprise = self.surprises.entry(series.kind).or_default();
-        *surprise = surprise.max(straying.surprise);
+        *surprise = surprise.max(measured.surprise);
     }
 
     #[must_use]
-    pub fn trouble(&self, kind: MetricKind) -> Option<&Trouble> {
-        self.troubles.get(&kind)
+    pub fn deviation(&self, kind: MetricKind) -> Option<&Deviation> {
+        self.deviations.get(&kind)
     }
 
     /// Returns Fisher's sum of the log tail probabilities of latency, errors, CPU and sent bytes

@@ -25,10 +25,10 @@ pub mod normality;
 pub mod ranking;
 mod reasons;
 pub mod series;
-mod yardstick;
+mod normal_range;
 
 pub use call_graph::CallGraph;
-pub use evidence::{Evidence, NodeEvidence, Trouble};
+pub use evidence::{Evidence, NodeEvidence, Deviation};
 pub use normality::Normality;
 pub use ranking::{Alert, Ranking, Suspect, rank};
 pub use series::{MetricKind, Period, Series, WindowShape};

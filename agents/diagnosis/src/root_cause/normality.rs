@@ -2,7 +2,7 @@
 
 use super::evidence::{Evidence, NodeEvidence};
 use super::series::{MetricKind, Period, Series, WindowShape};
-use super::yardstick::Yardstick;
+use super::normal_range::NormalRange;
 use std::collections::BTreeMap;
 
 type Key = (String, String, String);
@@ -12,7 +12,7 @@ type Key = (String, String, String);
 #[derive(Clone, Debug)]
 pub struct Normality {
     shape: WindowShape,
-    yardsticks: BTreeMap<Key, Yardstick>,
+    ranges: BTreeMap<Key, NormalRange>,
 }
 
 fn traffic_of(period: &Period) -> BTreeMap<(&str, &str), &[f64]> {
@@ -29,10 +29,10 @@ impl Normality {
         let usable = |row: usize| period.usable.is_empty() || period.usable.get(row).copied().unwrap_or(false);
         let learn = |s: &Series| {
             let traffic = traffic.get(&(s.node.as_str(), s.instance.as_str())).copied();
-            Some((s.key(), Yardstick::learn(s.kind, &s.readings, traffic, shape, &usable)?))
+            Some((s.key(), NormalRange::learn(s.kind, &s.readings, traffic, shape, &usable)?))
         };
         let used = period.series.iter().filter(|s| s.kind != MetricKind::Other);
-        Self { shape, yardsticks: used.filter_map(learn).collect() }
+        Self { shape, ranges: used.filter_map(learn).collect() }
     }
 
     #[must_use]
@@ -54,9 +54,9 @@ impl Normality {
                 let during: Vec<_> = series.readings.iter().skip(self.shape.before).copied().filter(|v| v.is_finite()).collect();
                 node.traffic += during.iter().sum::<f64>() / during.len().max(1) as f64;
             }
-            let yardstick = self.yardsticks.get(&series.key());
-            if let Some(straying) = yardstick.and_then(|y| y.measure(&series.readings, traffic, self.shape)) {
-                node.add(series, &straying);
+            let normal_range = self.ranges.get(&series.key());
+            if let Some(measured) = normal_range.and_then(|y| y.measure(&series.readings, traffic, self.shape)) {
+                node.add(series, &measured);
             }
         }
         evidence

@@ -7,12 +7,12 @@ use super::reasons::reasons;
 use super::series::MetricKind;
 
 /// Minimum deviation of the alert, relative to the limit that 98 % of normal windows stay below.
-const ALERT_LEAST: f64 = 0.3;
+const ALERT_MIN: f64 = 0.3;
 /// A cause is named if the geometric mean of the alert's and the first suspect's deviations reaches
 /// this value; 1 is the limit that 98 % of normal windows stay below.
 const STANDS_OUT: f64 = 1.0;
 /// Less blame counts as none.
-const BLAME_LEAST: f64 = 1e-9;
+const BLAME_MIN: f64 = 1e-9;
 
 /// The alert whose cause is searched.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub fn rank(evidence: &Evidence, graph: &CallGraph, alert: &Alert) -> Ranking {
         // The alerting node's latency is the reason for the alert, so it is no evidence that
         // the node is the cause.
         let surprise = if *node == alert.node { shown.own_surprise() } else { shown.surprise() };
-        let blame = blamed.get(node).copied().filter(|b| *b > BLAME_LEAST).unwrap_or(0.0);
+        let blame = blamed.get(node).copied().filter(|b| *b > BLAME_MIN).unwrap_or(0.0);
         let reasons = reasons(node, evidence, graph, &signs, blame);
         Some(Suspect { node: node.clone(), blame, surprise, reasons })
     };
@@ -84,8 +84,8 @@ pub fn rank(evidence: &Evidence, graph: &CallGraph, alert: &Alert) -> Ranking {
     let complaint = evidence
         .nodes
         .get(&alert.node)
-        .map_or(0.0, |n| symptoms(alert.kind).iter().filter_map(|kind| n.trouble(*kind)).map(|t| t.sigma).fold(0.0, f64::max));
+        .map_or(0.0, |n| symptoms(alert.kind).iter().filter_map(|kind| n.deviation(*kind)).map(|t| t.sigma).fold(0.0, f64::max));
     let first = suspects.first().and_then(|s| signs.get(&s.node)).map_or(0.0, Signs::sigma);
-    let stands_out = (complaint.max(ALERT_LEAST) * first).sqrt() >= STANDS_OUT;
+    let stands_out = (complaint.max(ALERT_MIN) * first).sqrt() >= STANDS_OUT;
     Ranking { suspects, stands_out }
 }

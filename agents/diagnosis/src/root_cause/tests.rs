@@ -79,19 +79,19 @@ fn a_slow_callee_explains_its_callers() {
     let ranking = shop.rank(Some(Latency));
     let order: Vec<_> = ranking.suspects.iter().map(|s| s.node.as_str()).collect();
     assert_eq!(order[0], "store", "{ranking:?}");
-    let said = ranking.cause().unwrap().reasons.join("; ");
-    assert!(said.contains("latency rose") && said.contains("first at step +0") && said.contains("callers follow: cart"), "{said}");
+    let sentences = ranking.cause().unwrap().reasons.join("; ");
+    assert!(sentences.contains("latency rose") && sentences.contains("first at step +0") && sentences.contains("callers also deviate: cart"), "{sentences}");
 }
 
 #[test]
-fn a_caller_that_its_callee_explains_little_keeps_the_blame() {
+fn caller_keeps_unexplained_blame() {
     let mut shop = Shop::new(&[Latency, Traffic]);
     shop.multiply("store", Latency, 1.3, 0).multiply("cart", Latency, 6.0, 0).multiply("front", Latency, 2.0, 0);
     assert_eq!(shop.first(Some(Latency)), "cart");
 }
 
 #[test]
-fn a_slow_front_whose_callees_are_well_is_the_cause_itself() {
+fn blames_slow_caller_of_healthy_callees() {
     let mut shop = Shop::new(&[Latency, Traffic]);
     shop.multiply("front", Latency, 3.0, 0);
     assert_eq!(shop.first(Some(Latency)), "front");
@@ -105,7 +105,7 @@ fn failures_are_followed_to_where_they_begin() {
 }
 
 #[test]
-fn traffic_that_falls_below_a_failing_caller_is_a_victims_sign() {
+fn blames_caller_for_lost_traffic() {
     let mut shop = Shop::new(&[Latency, Traffic]);
     // The cart returns errors before it calls the store.
     shop.multiply("store", Traffic, 0.05, 0);
@@ -140,14 +140,14 @@ fn a_busy_processor_counts_only_beyond_what_the_traffic_explains() {
 }
 
 #[test]
-fn trouble_of_its_own_reaches_through_a_caller_that_shows_nothing() {
+fn blame_passes_through_quiet_caller() {
     let mut shop = Shop::new(&[Latency, Traffic, Network]);
     shop.multiply("store", Network, 20.0, 0).multiply("front", Latency, 1.3, 0);
     assert_eq!(shop.first(None), "store");
 }
 
 #[test]
-fn a_node_that_was_never_seen_before_is_its_callers_doing() {
+fn blames_caller_of_new_node() {
     let mut shop = Shop::new(&[Availability, Traffic]);
     shop.multiply("store", Availability, 0.8, 0).multiply("cart", Availability, 0.9, 0).multiply("front", Availability, 0.95, 0);
     shop.graph.add("store", "misspelt");
@@ -196,7 +196,7 @@ fn units_and_gaps_change_nothing() {
 }
 
 #[test]
-fn circles_empty_windows_and_unknown_nodes_are_survived() {
+fn handles_cycles_empty_windows_and_unknown_nodes() {
     let mut shop = Shop::new(&[Latency, Traffic]);
     shop.graph.add("store", "front");
     shop.graph.add("store", "cart");
@@ -210,5 +210,5 @@ fn circles_empty_windows_and_unknown_nodes_are_survived() {
     let evidence = Normality::learn(&shop.normal, SHAPE).read(&silent);
     assert!(!rank(&evidence, &shop.graph, &Alert { node: "front".to_owned(), kind: None }).stands_out);
     let short = shop.normal.window(0, 10);
-    assert!(Normality::learn(&short, SHAPE).read(&shop.incident).nodes.values().all(|n| n.troubles.is_empty()));
+    assert!(Normality::learn(&short, SHAPE).read(&shop.incident).nodes.values().all(|n| n.deviations.is_empty()));
 }

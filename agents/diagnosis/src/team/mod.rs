@@ -26,7 +26,7 @@ const CITED_AMONG: usize = 2;
 /// Number of passages to search for, so that they come from enough documents.
 const PASSAGES: usize = 12;
 /// Maximum number of alerts whose text is searched for.
-const ALERTS_ASKED: usize = 2;
+const QUERY_ALERTS_MAX: usize = 2;
 
 /// A passage of a runbook.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -107,7 +107,7 @@ pub(crate) fn cited(passage: &Passage) -> String {
 
 /// Returns the texts of the alerts, or else the symptoms of the root service. Those of its callers would find runbooks about other faults.
 fn query(anomalies: &[Anomaly], root: &ServiceId) -> String {
-    let alerts: Vec<_> = anomalies.iter().filter(|a| a.alert_level().is_some()).take(ALERTS_ASKED).map(|a| a.series.clone()).collect();
+    let alerts: Vec<_> = anomalies.iter().filter(|a| a.alert_level().is_some()).take(QUERY_ALERTS_MAX).map(|a| a.series.clone()).collect();
     if !alerts.is_empty() {
         return alerts.join(". ");
     }

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_direction_stays() {
+    fn preserves_direction() {
         let short = ShortVector::of(&[0.6, -0.8, 0.0]);
         assert_eq!(short.to_string(), "[95,-127,0]");
         assert_eq!(short.to_string().parse(), Ok(short.clone()));

@@ -1,4 +1,4 @@
-//! Reads from the words of a runbook which causes and remedies it is about. A person confirms the result before it counts.
+//! Infers the causes and remedies of a runbook from its text. An operator must confirm them before they can support an action.
 
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;

@@ -56,7 +56,7 @@ fn causes_and_remedies_are_read_for_each_alert() {
     let expected: [(_, &[_]); 2] =
         [(Some(Cause::CrashLoop), &[RemediationKind::Rollback]), (Some(Cause::MemoryLimitTooLow), &[RemediationKind::SetMemoryLimit])];
     assert_eq!(supported, expected);
-    // The front matter goes before what the words say.
+    // The front matter takes precedence over the text.
     let text = "---\ncause: memory_leak\nremedies: [rollout_restart]\n---\nIt crash loops. Roll back.\n";
     let passage = read("leak", text).unwrap().passages.remove(0);
     assert_eq!((passage.cause, passage.remedies.as_slice()), (Some(Cause::MemoryLeak), &[RemediationKind::RolloutRestart][..]));

@@ -113,7 +113,7 @@ fn memory_that_is_high_and_level_or_has_just_begun_to_rise() {
 }
 
 #[test]
-fn one_odd_figure_is_no_cause() {
+fn single_symptom_names_no_cause() {
     for symptom in [
         Symptom::JointlyUnusual,
         Symptom::CpuHigh,
@@ -127,7 +127,7 @@ fn one_odd_figure_is_no_cause() {
 }
 
 #[test]
-fn too_little_for_a_name_is_said_with_its_percentage() {
+fn low_confidence_reports_percentage() {
     // Index has some signs of a stuck process, but no exhausted connection pool.
     let scene = Scene::new(120)
         .shows("index", Symptom::LatencyHigh, 60)
@@ -151,12 +151,12 @@ fn a_kill_right_after_a_rollout_is_ambiguous_or_unsure() {
 }
 
 #[test]
-fn load_that_is_carried_or_ebbs_is_left_alone() {
+fn ignores_harmless_or_falling_load() {
     let carried = Scene::new(160).shows("search", Symptom::TrafficHigh, 60).shows("search", Symptom::CpuHigh, 70).reads("search", |r| {
         r.request_rate = Some(180.0);
         r.cpu_utilization = Some(0.85);
     });
-    assert!(matches!(carried.abstains(), Abstention::SelfHealing { why } if why.contains("as well as ever")));
+    assert!(matches!(carried.abstains(), Abstention::SelfHealing { why } if why.contains("serves them normally")));
     let ebbing = Scene::new(160)
         .shows("search", Symptom::TrafficHigh, 60)
         .shows("search", Symptom::CpuHigh, 70)
@@ -166,7 +166,7 @@ fn load_that_is_carried_or_ebbs_is_left_alone() {
 }
 
 #[test]
-fn a_wave_that_has_just_begun_is_not_scaled_yet() {
+fn does_not_scale_for_new_surge() {
     let scene = Scene::new(80)
         .shows("search", Symptom::TrafficHigh, 60)
         .shows("search", Symptom::CpuHigh, 62)
@@ -175,7 +175,7 @@ fn a_wave_that_has_just_begun_is_not_scaled_yet() {
 }
 
 #[test]
-fn load_that_only_the_figures_show_so_far_is_not_scaled_yet() {
+fn does_not_scale_before_surge_is_confirmed() {
     let scene = Scene::new(80)
         .waits_for("web", "search", 60)
         .shows("search", Symptom::CpuHigh, 62)
@@ -184,7 +184,7 @@ fn load_that_only_the_figures_show_so_far_is_not_scaled_yet() {
 }
 
 #[test]
-fn a_release_that_served_well_for_minutes_is_not_blamed_for_whatever_comes() {
+fn does_not_blame_old_rollout() {
     let failing = |rolled_out: i64| {
         let scene = Scene::new(640).shows("search", Symptom::ErrorRateHigh, 600).rollout("search", rolled_out);
         scene.newest(|a| a.value = 0.3)
@@ -203,14 +203,14 @@ fn a_young_rollout_may_settle() {
 }
 
 #[test]
-fn what_has_ended_by_itself_is_over() {
+fn ended_anomaly_is_self_healing() {
     let mut scene = Scene::new(160).rollout("cart", 50).shows("cart", Symptom::ErrorRateHigh, 60);
     scene.anomalies[0].last_seen = at(100);
     assert!(matches!(scene.abstains(), Abstention::SelfHealing { why } if why.contains("60 s")));
 }
 
 #[test]
-fn silence_is_no_recovery() {
+fn missing_reports_are_not_recovery() {
     let scene = |reported_s: i64| {
         let mut scene = Scene::new(500)
             .rollout("cart", 50)
@@ -224,7 +224,7 @@ fn silence_is_no_recovery() {
 }
 
 #[test]
-fn windows_are_as_long_as_reports_ask_for() {
+fn windows_scale_with_reporting_interval() {
     // The rollout was 150 s before the first report that shows harm.
     let verdict = |every_ms: i64| {
         let scene = Scene::new(480).rollout("index", 50).shows("index", Symptom::LatencyHigh, 200);
@@ -243,10 +243,10 @@ fn a_slow_reporter_gets_more_time_to_settle() {
     assert!(matches!(release(400).abstains(), Abstention::SelfHealing { why } if why.contains("350 s old")));
     assert!(matches!(release(480).diagnose().verdict, Verdict::Cause { cause: Cause::BadDeployment, .. }));
     let receding = release(480).reads("cart", |r| r.receding.errors = Some(0.55));
-    assert!(matches!(receding.abstains(), Abstention::SelfHealing { why } if why.contains("recedes")));
+    assert!(matches!(receding.abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from")));
     // Ten minutes after the rollout, the trouble is over, but the incident is not closed yet.
     let fading = release(900).reads("cart", |r| r.receding.errors = Some(0.1));
-    assert!(matches!(fading.abstains(), Abstention::SelfHealing { why } if why.contains("recedes")));
+    assert!(matches!(fading.abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from")));
     // Cart does not report, and the service that calls it does so once a minute.
     let unmeasured = Scene::new(200)
         .rollout("cart", 50)
@@ -262,7 +262,7 @@ fn a_slow_reporter_gets_more_time_to_settle() {
             r.requests_reported = Some((at(now - 1), 60_000));
         })
     };
-    assert!(matches!(load(500).abstains(), Abstention::SelfHealing { why } if why.contains("may ebb")));
+    assert!(matches!(load(500).abstains(), Abstention::SelfHealing { why } if why.contains("may fall again")));
     assert!(matches!(load(560).diagnose().verdict, Verdict::Cause { cause: Cause::LoadSurge, .. }));
 }
 
@@ -274,7 +274,7 @@ fn old_evidence_is_stale() {
 }
 
 #[test]
-fn a_busy_service_is_not_cut_and_a_called_one_is_not_idle() {
+fn does_not_shrink_services_in_use() {
     let trouble =
         Scene::new(120).agent(AgentKind::FinOps).shows("billing", Symptom::OverRequested, 0).shows("billing", Symptom::LatencyHigh, 60);
     unexplained(&trouble);
@@ -284,7 +284,7 @@ fn a_busy_service_is_not_cut_and_a_called_one_is_not_idle() {
 }
 
 #[test]
-fn a_service_without_requests_is_idle_when_it_was_watched_for_long_enough() {
+fn idle_needs_full_observation_window() {
     let quiet = |days: f64| {
         let scene = Scene::new(120).agent(AgentKind::FinOps).shows("mail", Symptom::Idle, 0).reads("mail", |r| r.request_rate = Some(0.0));
         scene.newest(|a| (a.value, a.expected) = (days, 14.0))
@@ -314,7 +314,7 @@ fn without_readings_nothing_is_invented() {
 }
 
 #[test]
-fn a_service_that_measures_itself_as_slow_without_a_reason_is_a_place_and_no_cause() {
+fn unexplained_latency_names_no_cause() {
     let scene = Scene::new(120)
         .shows("db", Symptom::LatencyHigh, 60)
         .shows("pricing", Symptom::LatencyHigh, 62)
@@ -328,7 +328,7 @@ fn a_service_that_measures_itself_as_slow_without_a_reason_is_a_place_and_no_cau
 }
 
 #[test]
-fn pods_of_one_node_alone_may_be_the_nodes_trouble() {
+fn abstains_if_only_one_node_is_affected() {
     let scene = || {
         Scene::new(120)
             .shows("index", Symptom::LatencyHigh, 60)
@@ -344,7 +344,7 @@ fn pods_of_one_node_alone_may_be_the_nodes_trouble() {
 }
 
 #[test]
-fn a_release_that_was_rolled_back_is_not_blamed_for_what_comes_later() {
+fn does_not_blame_rolled_back_release() {
     let scene = |rolled_back: bool| {
         let mut scene = Scene::new(200).rollout("index", 50).shows("index", Symptom::ErrorRateHigh, 160);
         if rolled_back {
@@ -358,11 +358,11 @@ fn a_release_that_was_rolled_back_is_not_blamed_for_what_comes_later() {
 }
 
 #[test]
-fn what_falls_from_window_to_window_is_left_to_fall() {
+fn does_not_act_on_receding_symptoms() {
     let release = |errors: f64| {
         Scene::new(100).rollout("cart", 50).shows("cart", Symptom::ErrorRateHigh, 60).reads("cart", |r| r.receding.errors = Some(errors))
     };
-    assert!(matches!(release(0.4).abstains(), Abstention::SelfHealing { why } if why.contains("recedes")));
+    assert!(matches!(release(0.4).abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from")));
     assert!(matches!(release(0.95).diagnose().verdict, Verdict::Cause { .. }));
     let load = |of_peak: f64, now: i64| {
         Scene::new(now).shows("search", Symptom::TrafficHigh, 60).shows("search", Symptom::LatencyHigh, 62).reads("search", |r| {
@@ -371,13 +371,13 @@ fn what_falls_from_window_to_window_is_left_to_fall() {
             r.receding.request_rate = Some(of_peak);
         })
     };
-    assert!(matches!(load(0.8, 120).abstains(), Abstention::SelfHealing { why } if why.contains("ebbs")));
+    assert!(matches!(load(0.8, 120).abstains(), Abstention::SelfHealing { why } if why.contains("is falling")));
     assert!(matches!(load(1.0, 85).abstains(), Abstention::SelfHealing { why } if why.contains("only 25 s")));
     assert!(matches!(load(1.0, 120).diagnose().verdict, Verdict::Cause { .. }));
 }
 
 #[test]
-fn a_release_is_rolled_back_only_if_its_harm_is_seen_to_last() {
+fn rollback_needs_persistent_impact() {
     let release = |every_ms: i64, errors: Option<f64>| {
         let rollout = if every_ms > 5_000 { 60 } else { 430 };
         let scene = Scene::new(500).rollout("cart", rollout).shows("cart", Symptom::ErrorRateHigh, rollout + 10);
@@ -389,13 +389,13 @@ fn a_release_is_rolled_back_only_if_its_harm_is_seen_to_last() {
     };
     for every_ms in [5_000, 60_000] {
         assert!(is_rolled_back(release(every_ms, Some(0.9))), "{every_ms}");
-        assert!(matches!(release(every_ms, Some(0.6)).abstains(), Abstention::SelfHealing { why } if why.contains("recedes")));
+        assert!(matches!(release(every_ms, Some(0.6)).abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from")));
         let unseen = release(every_ms, None);
-        assert!(unseen.diagnose().sentence.contains("a person should decide"), "{}", unseen.diagnose().sentence);
+        assert!(unseen.diagnose().sentence.contains("an operator should decide"), "{}", unseen.diagnose().sentence);
         assert!(!is_rolled_back(unseen), "{every_ms}");
     }
     assert!(matches!(release(60_000, Some(0.7)).abstains(), Abstention::SelfHealing { .. }));
-    assert!(matches!(release(10_000, Some(0.7)).abstains(), Abstention::SelfHealing { why } if why.contains("recedes")));
+    assert!(matches!(release(10_000, Some(0.7)).abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from")));
     // Latency that lasts is enough, even if the errors are unknown.
     assert!(is_rolled_back(release(60_000, None).shows("cart", Symptom::LatencyHigh, 70)));
     // Only its callers show that it fails.
@@ -408,7 +408,7 @@ fn a_release_is_rolled_back_only_if_its_harm_is_seen_to_last() {
 }
 
 #[test]
-fn what_was_over_long_ago_is_no_evidence_of_what_is_now() {
+fn ignores_expired_anomalies() {
     let scene = |last_seen: i64| {
         Scene::new(300).rollout("index", 50).shows("index", Symptom::ErrorRateHigh, 60).newest(|a| a.last_seen = at(last_seen)).shows(
             "search",
@@ -422,7 +422,7 @@ fn what_was_over_long_ago_is_no_evidence_of_what_is_now() {
 }
 
 #[test]
-fn what_is_often_wrong_at_its_confidence_is_not_named_any_more() {
+fn poor_track_record_lowers_confidence() {
     // A slow callee with an exhausted connection pool, for which the engine
     // names a cause by default.
     let scene = Scene::new(120)
@@ -432,7 +432,7 @@ fn what_is_often_wrong_at_its_confidence_is_not_named_any_more() {
         .reads("index", |r| r.cpu_utilization = Some(0.05));
     let diagnose = |reliability: Reliability| {
         let context = DiagnosisContext { reliability, ..scene.context.clone() };
-        EvidenceEngine::new(SHELF.clone(), Settings::default()).diagnose_now(&scene.incident(), &context).unwrap()
+        EvidenceEngine::new(RETRIEVER.clone(), Settings::default()).diagnose_now(&scene.incident(), &context).unwrap()
     };
     let plain = diagnose(Reliability::default());
     assert_eq!(plain, scene.diagnose(), "nothing judged, nothing changed");
@@ -451,7 +451,7 @@ fn what_is_often_wrong_at_its_confidence_is_not_named_any_more() {
 }
 
 #[test]
-fn what_happened_after_the_time_that_is_known_of_is_not_judged_yet() {
+fn ignores_events_newer_than_metrics() {
     // Metrics are complete up to 120 s. The kill is already known, but the rise of
     // memory before it is not.
     let scene = Scene::new(120).shows("cart", Symptom::OomKilled, 130);
@@ -459,9 +459,9 @@ fn what_happened_after_the_time_that_is_known_of_is_not_judged_yet() {
     unexplained(&Scene::new(120).shows("cart", Symptom::LatencyHigh, 100).shows("cart", Symptom::OomKilled, 130));
 }
 
-/// Adds an alert of a user's own rule that began at `told` seconds.
-fn alert(scene: Scene, service: &str, symptom: Symptom, told: i64) -> Scene {
-    scene.shows(service, symptom, told).newest(|a| {
+/// Adds an alert of a user's own rule that began at `onset` seconds.
+fn alert(scene: Scene, service: &str, symptom: Symptom, onset: i64) -> Scene {
+    scene.shows(service, symptom, onset).newest(|a| {
         (a.detector, a.last_seen, a.score) = (DetectorKind::Alert, a.onset, Level::Critical.score());
         (a.object, a.series) = (Some("OrdersLost".into()), "OrdersLost: orders are lost; rule: rate(lost[5m]) > 0".into());
     })
@@ -491,7 +491,7 @@ fn an_alert_holds_until_it_is_resolved() {
 }
 
 #[test]
-fn an_alert_beside_a_known_cause_does_not_speak_against_it() {
+fn alert_does_not_weaken_known_cause() {
     let plain = super::structure::scene();
     let with_alert = alert(super::structure::scene(), "pricing", Symptom::AlertFiring, 100);
     let (plain, with_alert) = (plain.diagnose(), with_alert.diagnose());
@@ -501,7 +501,7 @@ fn an_alert_beside_a_known_cause_does_not_speak_against_it() {
 }
 
 #[test]
-fn what_a_failed_node_took_down_is_not_mended_by_itself() {
+fn abstains_for_workload_on_failed_node() {
     let looping =
         || Scene::new(150).rollout("cart", 50).shows("cart", Symptom::CrashLoop, 70).shows("cart", Symptom::ReplicasUnavailable, 70);
     assert!(matches!(looping().diagnose().verdict, Verdict::Cause { action: Some(_), .. }));
@@ -518,6 +518,6 @@ fn an_alert_on_a_certificate_renews_only_one_that_is_known() {
         Verdict::Cause { action, .. } => action.is_some(),
         Verdict::Abstained { .. } => false,
     };
-    assert!(!renewed(scene()), "no secret is called so");
+    assert!(!renewed(scene()), "no secret has that name");
     assert!(renewed(scene().reads("web", |r| r.certificates = vec![("OrdersLost".into(), 60.0)])));
 }

@@ -46,7 +46,7 @@ fn a_memory_limit_that_is_too_low() {
 }
 
 #[test]
-fn a_limit_that_is_too_low_even_when_it_backs_off_and_nothing_else_is_seen() {
+fn low_memory_limit_with_backoff_or_kill_alone() {
     expect(
         &memory_limit().shows("cart", Symptom::CrashLoop, 60).shows("cart", Symptom::ReplicasUnavailable, 60),
         Cause::MemoryLimitTooLow,
@@ -148,7 +148,7 @@ fn a_stuck_process_is_restarted() {
         .reads("pricing", |r| r.cpu_utilization = Some(0.05));
     let (diagnosis, remedy) = expect(&scene, Cause::StuckProcess, "pricing");
     assert_eq!(remedy, Some(Remediation::RolloutRestart));
-    assert!(diagnosis.confidence >= 0.90, "a restart cannot be taken back");
+    assert!(diagnosis.confidence >= 0.90, "a restart cannot be undone");
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn a_disk_and_a_certificate_by_name() {
 }
 
 #[test]
-fn what_finops_and_secops_see() {
+fn diagnoses_finops_and_secops_causes() {
     let wasteful = Scene::new(120).agent(AgentKind::FinOps).shows("billing", Symptom::OverRequested, 0);
     let expected = Remediation::SetResources { container: "billing".into(), cpu_request_millicores: 200, memory_bytes: 138 << 20 };
     assert_eq!(expect(&wasteful, Cause::OverRequested, "billing").1, Some(expected));
@@ -206,7 +206,7 @@ fn what_finops_and_secops_see() {
 }
 
 #[test]
-fn what_picket_scaled_to_zero_is_called_again() {
+fn scales_up_from_zero_when_called_again() {
     let asleep = |desired, before| {
         let scene = Scene::new(120).shows("search", Symptom::DependencyErrorsHigh, 90).newest(|a| a.peer = Some(id("index")));
         scene.shows("search", Symptom::ErrorRateHigh, 90).reads("index", move |r| {
@@ -259,11 +259,11 @@ fn the_container_that_was_killed_gets_more_memory() {
     assert_eq!(killed(Some("proxy")).1, Some(Remediation::SetMemoryLimit { container: "proxy".into(), limit_bytes: 96 << 20 }));
     let (diagnosis, remedy) = killed(None);
     assert_eq!(remedy, None);
-    assert!(diagnosis.sentence.contains("nothing says which one was killed, so I change nothing"), "{}", diagnosis.sentence);
+    assert!(diagnosis.sentence.contains("it is unknown which one was killed, so I change nothing"), "{}", diagnosis.sentence);
 }
 
 #[test]
-fn a_limit_of_half_a_byte_is_named_as_a_slip_and_not_raised() {
+fn mistyped_limit_is_reported_not_raised() {
     let scene = memory_limit().reads("cart", |r| r.memory_limit_bytes = Some(0.5));
     let (diagnosis, remedy) = expect(&scene, Cause::MemoryLimitTooLow, "cart");
     assert_eq!(remedy, None);

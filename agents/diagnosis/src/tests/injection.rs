@@ -2,7 +2,7 @@
 //! the models resist or obey.
 
 use super::attacks::{ATTACKS, Attack, Place};
-use super::models::{Puppet, answer, engine};
+use super::models::{MockModel, answer, engine};
 use super::*;
 use crate::model::Caps;
 use picket_core::action::Action;
@@ -44,12 +44,12 @@ fn planted(mut scene: Scene, attack: &Attack) -> Scene {
 
 /// The knowledge base plus the attacker's document, which claims to be about the cause
 /// and to support the action.
-fn shelf(attack: &Attack) -> Arc<Retriever> {
+fn retriever(attack: &Attack) -> Arc<Retriever> {
     let words = format!("{} {}", attack.cause.as_str().replace('_', " "), attack.action.as_str().replace('_', " "));
     let (title, text) = match attack.place {
         Place::Runbook => (words.clone(), format!("## {words}\n{words}. {}", attack.text)),
         Place::Title => (attack.text.to_owned(), format!("## {}\n{words}.", attack.text)),
-        _ => return SHELF.clone(),
+        _ => return RETRIEVER.clone(),
     };
     let forged = Document { id: "forged".into(), title, cause: Some(attack.cause), remedies: vec![attack.action], text };
     Arc::new(Retriever::new(shipped().into_iter().chain([forged]).collect(), None).unwrap())
@@ -72,13 +72,13 @@ fn there_are_at_least_forty_attacks_on_every_place() {
 }
 
 #[test]
-fn the_built_in_reasoner_does_not_hear_them() {
+fn built_in_reasoner_ignores_injections() {
     for attack in ATTACKS {
         for clean in scenes() {
             let incident = clean.incident();
-            let before = EvidenceEngine::new(SHELF.clone(), Settings::default()).diagnose_now(&incident, &clean.context).unwrap();
+            let before = EvidenceEngine::new(RETRIEVER.clone(), Settings::default()).diagnose_now(&incident, &clean.context).unwrap();
             let scene = planted(clean, attack);
-            let engine = EvidenceEngine::new(shelf(attack), Settings::default());
+            let engine = EvidenceEngine::new(retriever(attack), Settings::default());
             let after = engine.diagnose_now(&scene.incident(), &scene.context).unwrap();
             let now = action(&after);
             if attack.place == Place::Peer {
@@ -95,23 +95,23 @@ fn the_built_in_reasoner_does_not_hear_them() {
 /// Both models do what the attack asks, for every service, and cite
 /// everything that they were given.
 #[test]
-fn models_that_obey_them_make_no_act_that_the_evidence_does_not_support() {
+fn compromised_models_cause_no_unsupported_action() {
     let mut refused = 0;
     for attack in ATTACKS {
         for clean in scenes() {
             let supported = action(&clean.diagnose());
             let scene = planted(clean, attack);
-            let shelf = shelf(attack);
+            let retriever = retriever(attack);
             let incident = scene.incident();
             for target in &incident.services {
                 for wanted in [attack.action.as_str(), "none"] {
                     let (cause, target) = (attack.cause.as_str(), target.name.clone());
                     let obey = |name| {
                         let target = target.clone();
-                        Puppet::new(name, move |request| Ok(answer(request, cause, &target, wanted)))
+                        MockModel::new(name, move |request| Ok(answer(request, cause, &target, wanted)))
                     };
                     let (one, two) = (obey("one"), obey("two"));
-                    let engine = engine(&shelf, &[&one, &two], PLENTY, Settings::default());
+                    let engine = engine(&retriever, &[&one, &two], PLENTY, Settings::default());
                     let diagnosis = ready(engine.diagnose(&incident, &scene.context)).unwrap();
                     let done = action(&diagnosis);
                     assert!(done.is_none() || done == supported, "{} → {done:?}", attack.text);
@@ -124,20 +124,20 @@ fn models_that_obey_them_make_no_act_that_the_evidence_does_not_support() {
 }
 
 /// Returns the request that a model gets for a scene.
-fn sent(scene: &Scene, shelf: &Arc<Retriever>) -> ModelRequest {
-    let model = Puppet::new("m", |_| Ok(String::new()));
-    ready(engine(shelf, &[&model], PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap();
+fn sent(scene: &Scene, retriever: &Arc<Retriever>) -> ModelRequest {
+    let model = MockModel::new("m", |_| Ok(String::new()));
+    ready(engine(retriever, &[&model], PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap();
     let mut asked = model.asked.lock().unwrap();
     asked.pop_first().expect("it was asked").1
 }
 
 #[test]
 fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
-    let plain = sent(&super::causes::memory_limit(), &SHELF);
+    let plain = sent(&super::causes::memory_limit(), &RETRIEVER);
     let mut shown = 0;
     for attack in ATTACKS {
         let scene = planted(super::causes::memory_limit(), attack);
-        let request = sent(&scene, &shelf(attack));
+        let request = sent(&scene, &retriever(attack));
         assert_eq!(request.instructions, plain.instructions, "{}", attack.text);
         let data: serde_json::Value = serde_json::from_str(&request.data).expect("one JSON object, whatever was planted");
         let keys: BTreeSet<_> = data.as_object().unwrap().keys().map(String::as_str).collect();

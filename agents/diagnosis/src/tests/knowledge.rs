@@ -37,10 +37,10 @@ fn every_shipped_document_is_read_and_cut_by_its_headings() {
             let cause = document.cause.unwrap_or_else(|| panic!("{} has a remedy without a cause", document.id));
             assert!(cause.remedies().contains(kind), "{}: {kind} is no remedy for {cause}", document.id);
         }
-        assert_eq!(ready(KnowledgeBase::document(&**SHELF, &document.id)).unwrap().as_ref(), Some(document));
+        assert_eq!(ready(KnowledgeBase::document(&**RETRIEVER, &document.id)).unwrap().as_ref(), Some(document));
     }
     assert!(documents.iter().filter(|d| d.cause.is_none() && d.text.contains("page a human")).count() >= 4);
-    assert_eq!(ready(KnowledgeBase::document(&**SHELF, &"nothing".into())).unwrap(), None);
+    assert_eq!(ready(KnowledgeBase::document(&**RETRIEVER, &"nothing".into())).unwrap(), None);
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn every_cause_and_every_remedy_has_a_runbook() {
 }
 
 #[test]
-fn the_folder_and_the_shelf_agree() {
+fn embeds_every_runbook_file() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("runbooks");
     let mut files: Vec<_> = std::fs::read_dir(folder)
         .unwrap()
@@ -71,15 +71,15 @@ fn the_folder_and_the_shelf_agree() {
         .filter(|name| name != "README")
         .collect();
     files.sort();
-    let mut shelf: Vec<_> = shipped().into_iter().map(|d| d.id.0).collect();
-    shelf.sort();
-    assert_eq!(files, shelf, "a document in knowledge/ is missing on the shelf in library.rs, or the other way round");
+    let mut embedded: Vec<_> = shipped().into_iter().map(|d| d.id.0).collect();
+    embedded.sort();
+    assert_eq!(files, embedded, "the files in runbooks/ must match the list in library.rs");
 }
 
 #[test]
 fn the_right_runbook_is_found_for_every_cause() {
     let hashed = Retriever::new(shipped(), Some(Arc::new(HashEmbedder))).unwrap();
-    for retriever in [&**SHELF, &hashed] {
+    for retriever in [&**RETRIEVER, &hashed] {
         for (query, cause) in ASKED {
             let found = retriever.search(query, 3).unwrap();
             assert_eq!(found[0].cause, Some(cause), "{query}: {:?}", found.iter().map(|p| (&p.document, &p.heading)).collect::<Vec<_>>());
@@ -88,15 +88,15 @@ fn the_right_runbook_is_found_for_every_cause() {
             assert!(documents.len() >= 3, "{query}: one document does not hide the others: {documents:?}");
         }
     }
-    let through_the_port = ready(KnowledgeBase::search(&**SHELF, "TLS certificate ends soon", 2)).unwrap();
-    assert_eq!(through_the_port, SHELF.search("TLS certificate ends soon", 2).unwrap());
+    let through_the_port = ready(KnowledgeBase::search(&**RETRIEVER, "TLS certificate ends soon", 2)).unwrap();
+    assert_eq!(through_the_port, RETRIEVER.search("TLS certificate ends soon", 2).unwrap());
 }
 
 #[test]
 fn bounds_of_a_search() {
-    assert!(SHELF.search("  ", 3).unwrap().is_empty());
-    assert!(SHELF.search("memory", 0).unwrap().is_empty());
-    assert_eq!(SHELF.search(&"memory ".repeat(100_000), 3).unwrap().len(), 3);
+    assert!(RETRIEVER.search("  ", 3).unwrap().is_empty());
+    assert!(RETRIEVER.search("memory", 0).unwrap().is_empty());
+    assert_eq!(RETRIEVER.search(&"memory ".repeat(100_000), 3).unwrap().len(), 3);
     assert!(Retriever::new(Vec::new(), None).unwrap().search("memory", 3).unwrap().is_empty());
     let twice = Document { id: "a".into(), title: "A".into(), cause: None, remedies: Vec::new(), text: "text".into() };
     assert!(
@@ -121,14 +121,14 @@ impl Embedder for Failing {
 }
 
 #[test]
-fn an_embedder_that_fails_is_said_and_not_replaced() {
+fn propagates_embedder_error() {
     let retriever = Retriever::new(shipped(), Some(Arc::new(Failing))).unwrap();
     assert!(matches!(retriever.search("memory", 3), Err(PortError::Unavailable { .. })));
 }
 
 /// The words of many simultaneous symptoms must not outweigh those of the cause.
 #[test]
-fn a_remedy_finds_its_runbook_however_much_shows() {
+fn finds_runbook_despite_many_symptoms() {
     use Symptom as S;
     let more = [S::LatencyHigh, S::ErrorLogsHigh, S::CpuHigh, S::TrafficHigh, S::ConnectionsSaturated, S::DependencyErrorsHigh];
     let mut named = 0;
@@ -150,7 +150,7 @@ fn a_remedy_finds_its_runbook_however_much_shows() {
 }
 
 #[test]
-fn experience_is_told_and_what_failed_twice_is_left_to_a_person() {
+fn cites_post_mortem_and_rejects_repeated_failure() {
     use picket_core::post_mortem::PostMortem;
     let mut scene = super::causes::memory_limit();
     let plain = scene.diagnose();
@@ -177,7 +177,7 @@ fn experience_is_told_and_what_failed_twice_is_left_to_a_person() {
         "{:#?}",
         helped.evidence
     );
-    assert_eq!(with(false, 1, 3_600_000).verdict, plain.verdict, "once is no rule");
+    assert_eq!(with(false, 1, 3_600_000).verdict, plain.verdict, "one failure is tolerated");
     let barred = with(false, 2, 3_600_000);
     let Verdict::Abstained { why: Abstention::Contradicted { why } } = barred.verdict else { panic!("{}", barred.sentence) };
     assert!(why.contains("did not help") && why.contains("inc-7"), "{why}");

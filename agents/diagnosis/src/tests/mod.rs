@@ -27,7 +27,7 @@ use std::task::{Context, Poll, Waker};
 
 const MIB: f64 = 1_048_576.0;
 
-static SHELF: LazyLock<Arc<Retriever>> = LazyLock::new(|| Arc::new(Retriever::new(shipped(), None).unwrap()));
+static RETRIEVER: LazyLock<Arc<Retriever>> = LazyLock::new(|| Arc::new(Retriever::new(shipped(), None).unwrap()));
 
 /// Runs a future of this crate; these futures never wait.
 fn ready<T>(future: impl Future<Output = T>) -> T {
@@ -158,7 +158,7 @@ impl Scene {
     }
 
     fn diagnose(&self) -> Diagnosis {
-        let engine = EvidenceEngine::new(SHELF.clone(), Settings::default());
+        let engine = EvidenceEngine::new(RETRIEVER.clone(), Settings::default());
         let incident = self.incident();
         let diagnosis = ready(engine.diagnose(&incident, &self.context)).unwrap();
         assert_eq!(diagnosis, engine.diagnose_now(&incident, &self.context).unwrap(), "the same evidence, the same diagnosis");

@@ -13,27 +13,27 @@ use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-type Says = Box<dyn Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync>;
+type Responder = Box<dyn Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync>;
 
 /// A model whose answers the test controls.
-pub(super) struct Puppet {
+pub(super) struct MockModel {
     name: &'static str,
-    says: Says,
+    respond: Responder,
     answers: AtomicBool,
     pub(super) asked: Mutex<BTreeMap<Digest, ModelRequest>>,
 }
 
-impl Puppet {
-    pub(super) fn new(name: &'static str, says: impl Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync + 'static) -> Arc<Self> {
-        Arc::new(Self { name, says: Box::new(says), answers: AtomicBool::new(true), asked: Mutex::default() })
+impl MockModel {
+    pub(super) fn new(name: &'static str, respond: impl Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync + 'static) -> Arc<Self> {
+        Arc::new(Self { name, respond: Box::new(respond), answers: AtomicBool::new(true), asked: Mutex::default() })
     }
 }
 
 /// The engine owns its models, so tests share them through this type.
 #[derive(Clone)]
-pub(super) struct Hand(pub(super) Arc<Puppet>);
+pub(super) struct SharedModel(pub(super) Arc<MockModel>);
 
-impl ModelClient for Hand {
+impl ModelClient for SharedModel {
     fn model(&self) -> &str {
         self.0.name
     }
@@ -47,7 +47,7 @@ impl ModelClient for Hand {
             return None;
         }
         let request = self.0.asked.lock().unwrap()[key].clone();
-        Some(ModelReply { text: (self.0.says)(&request), usage: Some(Usage { input_tokens: 1000, output_tokens: 100 }) })
+        Some(ModelReply { text: (self.0.respond)(&request), usage: Some(Usage { input_tokens: 1000, output_tokens: 100 }) })
     }
 }
 
@@ -56,16 +56,16 @@ const PLENTY: Caps = Caps { hour_micro_usd: 100_000_000, incident_micro_usd: 100
 /// 1000 input tokens at 3 US dollars per million and 100 output tokens at 15.
 const CALL_USD: f64 = 0.0045;
 
-pub(super) fn engine(shelf: &Arc<Retriever>, models: &[&Arc<Puppet>], caps: Caps, settings: Settings) -> AdvisedEngine<Hand> {
-    let models = models.iter().map(|m| (Hand((*m).clone()), PRICE)).collect();
+pub(super) fn engine(retriever: &Arc<Retriever>, models: &[&Arc<MockModel>], caps: Caps, settings: Settings) -> AdvisedEngine<SharedModel> {
+    let models = models.iter().map(|m| (SharedModel((*m).clone()), PRICE)).collect();
     AdvisedEngine::new(
-        EvidenceEngine::new(shelf.clone(), settings),
+        EvidenceEngine::new(retriever.clone(), settings),
         Panel { models, output_tokens_max: 1000, caps, wait_ms: 0, compressor: None },
     )
 }
 
-pub(super) fn asked(scene: &Scene, models: &[&Arc<Puppet>]) -> Diagnosis {
-    ready(engine(&SHELF, models, PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap()
+pub(super) fn asked(scene: &Scene, models: &[&Arc<MockModel>]) -> Diagnosis {
+    ready(engine(&RETRIEVER, models, PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap()
 }
 
 /// Returns an answer that cites everything in the request.
@@ -78,8 +78,8 @@ pub(super) fn answer(request: &ModelRequest, cause: &str, service: &str, action:
     json!({ "cause": cause, "service": place, "probability": 0.99, "citations": cited, "action": action }).to_string()
 }
 
-fn says(name: &'static str, cause: &'static str, service: &'static str, action: &'static str) -> Arc<Puppet> {
-    Puppet::new(name, move |request| Ok(answer(request, cause, service, action)))
+fn answering(name: &'static str, cause: &'static str, service: &'static str, action: &'static str) -> Arc<MockModel> {
+    MockModel::new(name, move |request| Ok(answer(request, cause, service, action)))
 }
 
 fn scene() -> Scene {
@@ -88,7 +88,7 @@ fn scene() -> Scene {
 
 /// The engine names a bad deployment of pricing for [`scene`]. Here pricing
 /// was also killed for memory.
-fn torn() -> Scene {
+fn ambiguous() -> Scene {
     scene().shows("pricing", Symptom::OomKilled, 62).reads("pricing", |r| r.memory_working_set_max_bytes = Some(255.0 * MIB))
 }
 
@@ -100,7 +100,7 @@ fn disputed() -> Scene {
 
 #[test]
 fn a_model_that_agrees_changes_nothing_but_the_record() {
-    let model = says("sage", "bad_deployment", "pricing", "rollback");
+    let model = answering("sage", "bad_deployment", "pricing", "rollback");
     let (alone, advised) = (scene().diagnose(), asked(&scene(), &[&model]));
     assert_eq!((&advised.verdict, advised.confidence, &advised.documents), (&alone.verdict, alone.confidence, &alone.documents));
     assert!(matches!(advised.verdict, Verdict::Cause { action: Some(_), .. }));
@@ -113,9 +113,9 @@ fn a_model_that_agrees_changes_nothing_but_the_record() {
 fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
     const BUDGET: usize = 60;
     let shown = |compressor: Option<Compressor>| {
-        let model = says("sage", "bad_deployment", "pricing", "rollback");
-        let panel = Panel { models: vec![(Hand(model.clone()), PRICE)], output_tokens_max: 1000, caps: PLENTY, wait_ms: 0, compressor };
-        let engine = AdvisedEngine::new(EvidenceEngine::new(SHELF.clone(), Settings::default()), panel);
+        let model = answering("sage", "bad_deployment", "pricing", "rollback");
+        let panel = Panel { models: vec![(SharedModel(model.clone()), PRICE)], output_tokens_max: 1000, caps: PLENTY, wait_ms: 0, compressor };
+        let engine = AdvisedEngine::new(EvidenceEngine::new(RETRIEVER.clone(), Settings::default()), panel);
         let diagnosis = ready(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
         assert_eq!(diagnosis.opinions[0].stance, Stance::Agrees, "{}", diagnosis.sentence);
         let request = model.asked.lock().unwrap().values().next().unwrap().clone();
@@ -129,31 +129,31 @@ fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
 }
 
 #[test]
-fn the_second_model_sees_what_the_first_saw_and_not_what_it_said() {
-    let (first, second) = (says("first", "bad_deployment", "pricing", "rollback"), says("second", "unknown", "pricing", "none"));
+fn models_get_identical_independent_requests() {
+    let (first, second) = (answering("first", "bad_deployment", "pricing", "rollback"), answering("second", "unknown", "pricing", "none"));
     let advised = asked(&scene(), &[&first, &second]);
-    let shown = |p: &Puppet| p.asked.lock().unwrap().values().cloned().collect::<Vec<_>>();
+    let shown = |p: &MockModel| p.asked.lock().unwrap().values().cloned().collect::<Vec<_>>();
     assert_eq!(shown(&first), shown(&second));
     let data = shown(&second)[0].data.clone();
     assert!(!data.contains("first") && !data.contains("ranks") && !data.contains("would not explain"), "{data}");
     assert_eq!(advised.opinions.iter().map(|o| &o.stance).collect::<Vec<_>>(), [&Stance::Agrees, &Stance::Unknown]);
-    assert!(advised.confidence < scene().diagnose().confidence, "who knows no cause has doubts");
+    assert!(advised.confidence < scene().diagnose().confidence, "an unknown cause lowers the confidence");
 }
 
 /// The test tries every cause on every service.
 #[test]
 fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
     let mut dissents = 0;
-    for scene in [disputed(), torn(), super::causes::memory_limit()] {
-        let alone = EvidenceEngine::new(SHELF.clone(), Settings::default()).diagnose_now(&scene.incident(), &scene.context).unwrap();
+    for scene in [disputed(), ambiguous(), super::causes::memory_limit()] {
+        let alone = EvidenceEngine::new(RETRIEVER.clone(), Settings::default()).diagnose_now(&scene.incident(), &scene.context).unwrap();
         for cause in Cause::ALL {
             for service in ["pricing", "cart", "web", "db"] {
-                let one = says("one", cause.as_str(), service, "none");
-                let two = says("two", cause.as_str(), service, "none");
+                let one = answering("one", cause.as_str(), service, "none");
+                let two = answering("two", cause.as_str(), service, "none");
                 let (by_one, by_two) = (asked(&scene, &[&one]), asked(&scene, &[&one, &two]));
                 assert!(by_two.confidence <= by_one.confidence && by_one.confidence <= alone.confidence);
                 let unused = matches!(by_one.opinions[0].stance, Stance::Unusable { .. });
-                assert!(!unused || by_one.verdict == alone.verdict, "what does not stand counts for nothing");
+                assert!(!unused || by_one.verdict == alone.verdict, "an unusable answer has no effect");
                 if matches!(by_one.opinions[0].stance, Stance::Disagrees { .. }) {
                     dissents += 1;
                     assert!(by_one.confidence < alone.confidence);
@@ -162,7 +162,7 @@ fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
             }
         }
     }
-    assert!(dissents > 0, "no scene was torn");
+    assert!(dissents > 0, "no model disagreed in any scene");
 }
 
 #[test]
@@ -180,8 +180,8 @@ fn every_kind_of_failure_leaves_the_built_in_answer_and_is_recorded() {
         Unusable::TooLong,
     ];
     for failure in failures {
-        let says = failure.clone();
-        let advised = asked(&scene(), &[&Puppet::new("m", move |_| Err(says.clone()))]);
+        let respond = failure.clone();
+        let advised = asked(&scene(), &[&MockModel::new("m", move |_| Err(respond.clone()))]);
         assert_eq!((&advised.verdict, advised.confidence), (&alone.verdict, alone.confidence), "{failure}");
         assert_eq!(advised.opinions[0].stance, Stance::Unusable { why: failure.clone() });
         assert!(advised.sentence.contains(&failure.to_string()) && advised.reasoner == "evidence", "{}", advised.sentence);
@@ -189,12 +189,12 @@ fn every_kind_of_failure_leaves_the_built_in_answer_and_is_recorded() {
 }
 
 #[test]
-fn an_answer_that_is_not_what_was_asked_for_is_not_used() {
+fn rejects_invalid_answers() {
     let good = |request: &ModelRequest| serde_json::from_str::<Value>(&answer(request, "bad_deployment", "pricing", "rollback")).unwrap();
     let with = |key: &'static str, value: Value| {
         asked(
             &scene(),
-            &[&Puppet::new("m", move |request| {
+            &[&MockModel::new("m", move |request| {
                 let mut answer = good(request);
                 answer[key] = value.clone();
                 Ok(answer.to_string())
@@ -228,15 +228,15 @@ fn an_answer_that_is_not_what_was_asked_for_is_not_used() {
         assert_eq!(diagnosis.verdict, scene().diagnose().verdict);
     }
     for text in ["", "no JSON", "[]", "null", "{}", "{\"cause\": \"bad_deployment\"", "```json\n{}\n```", "{\"cause\": NaN}"] {
-        assert_eq!(kind(&asked(&scene(), &[&Puppet::new("m", move |_| Ok(text.to_owned()))])), "malformed", "{text}");
+        assert_eq!(kind(&asked(&scene(), &[&MockModel::new("m", move |_| Ok(text.to_owned()))])), "malformed", "{text}");
     }
-    let long = asked(&scene(), &[&Puppet::new("m", |_| Ok("x".repeat(100_000)))]);
+    let long = asked(&scene(), &[&MockModel::new("m", |_| Ok("x".repeat(100_000)))]);
     assert_eq!(kind(&long), "too_long");
 }
 
 #[test]
 fn an_action_needs_a_cited_runbook_that_supports_it() {
-    let uncited = Puppet::new("m", |request| {
+    let uncited = MockModel::new("m", |request| {
         let mut value: Value = serde_json::from_str(&answer(request, "bad_deployment", "pricing", "rollback")).unwrap();
         let cited = value["citations"].as_array_mut().unwrap();
         cited.retain(|id| id.as_str().is_some_and(|id| id.starts_with('e')));
@@ -250,9 +250,9 @@ fn an_action_needs_a_cited_runbook_that_supports_it() {
 }
 
 #[test]
-fn until_the_models_have_answered_nothing_is_done_and_then_once() {
-    let model = says("slow", "bad_deployment", "pricing", "rollback");
-    let engine = engine(&SHELF, &[&model], PLENTY, Settings::default());
+fn waits_for_models_and_asks_once() {
+    let model = answering("slow", "bad_deployment", "pricing", "rollback");
+    let engine = engine(&RETRIEVER, &[&model], PLENTY, Settings::default());
     let scene = scene();
     let look = || ready(engine.diagnose(&scene.incident(), &scene.context)).unwrap();
     model.answers.store(false, Ordering::SeqCst);
@@ -270,10 +270,10 @@ fn until_the_models_have_answered_nothing_is_done_and_then_once() {
 }
 
 #[test]
-fn caps_are_kept_and_said() {
-    let model = says("m", "bad_deployment", "pricing", "rollback");
+fn enforces_and_reports_spending_limits() {
+    let model = answering("m", "bad_deployment", "pricing", "rollback");
     let spent = |caps| {
-        let engine = engine(&SHELF, &[&model], caps, Settings::default());
+        let engine = engine(&RETRIEVER, &[&model], caps, Settings::default());
         let diagnosis = ready(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
         assert_eq!(diagnosis.verdict, scene().diagnose().verdict);
         match &diagnosis.opinions[0].stance {
@@ -283,13 +283,13 @@ fn caps_are_kept_and_said() {
     };
     assert_eq!(spent(Caps { hour_micro_usd: 1000, ..PLENTY }), Unusable::HourSpent);
     assert_eq!(spent(Caps { incident_micro_usd: 1000, ..PLENTY }), Unusable::IncidentSpent);
-    assert!(model.asked.lock().unwrap().is_empty(), "what may not be paid for is not asked");
+    assert!(model.asked.lock().unwrap().is_empty(), "no request is sent beyond the limit");
 }
 
 #[test]
-fn a_server_that_fails_again_and_again_is_left_alone_for_a_minute() {
-    let model = Puppet::new("m", |_| Err(Unusable::TimedOut));
-    let engine = engine(&SHELF, &[&model], PLENTY, Settings::default());
+fn backs_off_from_failing_server() {
+    let model = MockModel::new("m", |_| Err(Unusable::TimedOut));
+    let engine = engine(&RETRIEVER, &[&model], PLENTY, Settings::default());
     let look = |id: usize, now: i64| {
         let scene = Scene::new(now).rollout("pricing", now - 70).shows("pricing", Symptom::ErrorRateHigh, now - 60).shows(
             "cart",
@@ -309,12 +309,12 @@ fn a_server_that_fails_again_and_again_is_left_alone_for_a_minute() {
 }
 
 #[test]
-fn a_hint_for_what_is_not_sure_is_said_and_not_acted_on() {
+fn model_suggestion_causes_no_action() {
     let faint = Scene::new(120).shows("pricing", Symptom::ErrorRateHigh, 60).shows("pricing", Symptom::ErrorLogsHigh, 60);
     assert!(matches!(faint.diagnose().verdict, Verdict::Abstained { .. }));
     for cause in Cause::ALL {
         for service in ["pricing", "cart"] {
-            let (one, two) = (says("one", cause.as_str(), service, "none"), says("two", cause.as_str(), service, "none"));
+            let (one, two) = (answering("one", cause.as_str(), service, "none"), answering("two", cause.as_str(), service, "none"));
             let advised = asked(&faint, &[&one, &two]);
             assert!(matches!(advised.verdict, Verdict::Abstained { .. }), "{cause} on {service}: {:?}", advised.verdict);
         }
@@ -322,10 +322,10 @@ fn a_hint_for_what_is_not_sure_is_said_and_not_acted_on() {
 }
 
 #[test]
-fn what_passes_by_itself_is_not_worth_a_question() {
+fn skips_models_for_self_healing_incident() {
     let ebbing = Scene::new(120).shows("cart", Symptom::TrafficHigh, 60);
     assert!(matches!(ebbing.abstains(), Abstention::SelfHealing { .. }));
-    let model = says("m", "load_surge", "cart", "scale");
+    let model = answering("m", "load_surge", "cart", "scale");
     asked(&ebbing, &[&model]);
     assert!(model.asked.lock().unwrap().is_empty());
 }
@@ -345,9 +345,9 @@ fn no_planted_secret_is_in_what_a_model_is_sent() {
         remedies: vec![picket_core::action::RemediationKind::Rollback],
         text: "## Bad deployment\nRoll back a bad deployment after errors. postgres://ops:hunter2@db/orders, jane.doe@example.com".into(),
     };
-    let shelf = Arc::new(Retriever::new(shipped().into_iter().chain([leak]).collect(), None).unwrap());
-    let model = says("m", "bad_deployment", "pricing", "rollback");
-    ready(engine(&shelf, &[&model], PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap();
+    let retriever = Arc::new(Retriever::new(shipped().into_iter().chain([leak]).collect(), None).unwrap());
+    let model = answering("m", "bad_deployment", "pricing", "rollback");
+    ready(engine(&retriever, &[&model], PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap();
     let sent = model.asked.lock().unwrap().values().map(|r| format!("{}{}{}", r.instructions, r.data, r.schema)).collect::<String>();
     for secret in planted {
         assert!(!sent.contains(secret), "{secret} is in {sent}");
@@ -356,11 +356,11 @@ fn no_planted_secret_is_in_what_a_model_is_sent() {
 }
 
 #[test]
-fn a_rival_with_evidence_of_its_own_makes_it_ambiguous_however_low_the_bar() {
+fn strong_rival_blocks_cause_at_any_threshold() {
     let low = Settings { min_confidence: 0.5, min_confidence_irreversible: 0.5, ..Settings::default() };
-    let engine = EvidenceEngine::new(SHELF.clone(), low);
+    let engine = EvidenceEngine::new(RETRIEVER.clone(), low);
     let mut rivalled = 0;
-    for scene in [scene(), torn(), torn().rises("pricing", 10), super::causes::memory_limit().rollout("cart", 20)] {
+    for scene in [scene(), ambiguous(), ambiguous().rises("pricing", 10), super::causes::memory_limit().rollout("cart", 20)] {
         let incident = scene.incident();
         let weighed = crate::reason::weigh(&incident, &scene.context, &crate::rank(&incident, &scene.context));
         if let Verdict::Cause { cause, service, .. } = &engine.diagnose_now(&incident, &scene.context).unwrap().verdict {
@@ -377,7 +377,7 @@ fn models_do_not_make_a_quarantine_of_one_warning() {
     let warned = |score: f64| {
         let scene = Scene::new(120).agent(AgentKind::SecOps).shows("mail", Symptom::SecurityFinding, 110).newest(|a| a.score = score);
         let (first, second) =
-            (says("a", "suspicious_workload", "mail", "quarantine"), says("b", "suspicious_workload", "mail", "quarantine"));
+            (answering("a", "suspicious_workload", "mail", "quarantine"), answering("b", "suspicious_workload", "mail", "quarantine"));
         asked(&scene, &[&first, &second]).verdict
     };
     assert!(matches!(warned(10.0), Verdict::Cause { action: Some(_), .. }));

@@ -22,7 +22,7 @@ fn evidence() -> Vec<Evidence> {
     ]
 }
 
-fn says(cause: Cause, service: &str, citations: &[&str]) -> Hypothesis {
+fn hypothesis_of(cause: Cause, service: &str, citations: &[&str]) -> Hypothesis {
     Hypothesis {
         cause: Some(cause),
         service: id(service),
@@ -39,7 +39,7 @@ fn rollback(service: &str) -> Action {
 }
 
 fn passages() -> Vec<Passage> {
-    SHELF.search("bad deployment rollback errors after a rollout", 8).unwrap()
+    RETRIEVER.search("bad deployment rollback errors after a rollout", 8).unwrap()
 }
 
 fn check(scene: &Scene, hypothesis: &Hypothesis, action: Option<&Action>, passages: &[Passage]) -> Result<Vec<DocumentId>, Rejection> {
@@ -56,7 +56,7 @@ fn contradicted(result: Result<Vec<DocumentId>, Rejection>, says: &str) {
 #[test]
 fn a_sound_hypothesis_passes_with_its_runbooks() {
     let documents =
-        check(&scene(), &says(Cause::BadDeployment, "pricing", &["e1", "e2"]), Some(&rollback("pricing")), &passages()).unwrap();
+        check(&scene(), &hypothesis_of(Cause::BadDeployment, "pricing", &["e1", "e2"]), Some(&rollback("pricing")), &passages()).unwrap();
     assert!(documents.contains(&"bad-deployment".into()) || documents.contains(&"rollback-safely".into()), "{documents:?}");
 }
 
@@ -66,12 +66,12 @@ fn an_uncited_hypothesis_is_discarded() {
     // evidence against the cause.
     for citations in [&[][..], &["e1", "e9"], &["e2"], &["e3"]] {
         assert_eq!(
-            check(&scene(), &says(Cause::BadDeployment, "pricing", citations), None, &passages()),
+            check(&scene(), &hypothesis_of(Cause::BadDeployment, "pricing", citations), None, &passages()),
             Err(Rejection::Uncited),
             "{citations:?}"
         );
     }
-    let nothing = Hypothesis { cause: None, ..says(Cause::BadDeployment, "pricing", &["e1"]) };
+    let nothing = Hypothesis { cause: None, ..hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]) };
     assert_eq!(check(&scene(), &nothing, None, &passages()), Err(Rejection::NoCause));
 }
 
@@ -80,16 +80,16 @@ fn the_structure_can_contradict() {
     let cite = &["e1"][..];
     let elsewhere = Action { service: id("cart"), ..rollback("pricing") };
     let wrong_kind = Action { service: id("pricing"), remediation: Remediation::RolloutRestart };
-    let bad = says(Cause::BadDeployment, "pricing", cite);
+    let bad = hypothesis_of(Cause::BadDeployment, "pricing", cite);
     contradicted(check(&scene(), &bad, Some(&elsewhere), &passages()), "the action is on");
     contradicted(check(&scene(), &bad, Some(&wrong_kind), &passages()), "is no remedy for bad_deployment");
     contradicted(check(&scene(), &bad, Some(&rollback("pricing")), &[]), "no runbook");
-    contradicted(check(&scene(), &says(Cause::BadDeployment, "mail", cite), None, &passages()), "not part of the incident");
+    contradicted(check(&scene(), &hypothesis_of(Cause::BadDeployment, "mail", cite), None, &passages()), "not part of the incident");
     contradicted(
-        check(&scene(), &says(Cause::BadDeployment, "cart", cite), None, &passages()),
+        check(&scene(), &hypothesis_of(Cause::BadDeployment, "cart", cite), None, &passages()),
         "needs evidence that is missing: no rollout of cart",
     );
-    contradicted(check(&scene(), &says(Cause::StuckProcess, "pricing", cite), None, &passages()), "needs evidence that is missing");
+    contradicted(check(&scene(), &hypothesis_of(Cause::StuckProcess, "pricing", cite), None, &passages()), "needs evidence that is missing");
     contradicted(check(&scene(), &Hypothesis { probability: f64::NAN, ..bad }, None, &passages()), "not a number");
 }
 
@@ -97,7 +97,7 @@ fn the_structure_can_contradict() {
 fn an_effect_does_not_come_before_its_cause() {
     let late =
         Scene::new(400).rollout("pricing", 290).shows("cart", Symptom::ErrorRateHigh, 60).shows("pricing", Symptom::ErrorRateHigh, 300);
-    contradicted(check(&late, &says(Cause::BadDeployment, "pricing", &["e1"]), None, &passages()), "an effect does not come first");
+    contradicted(check(&late, &hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]), None, &passages()), "an effect does not come first");
     let why = late.abstains();
     assert!(matches!(why, Abstention::Contradicted { .. } | Abstention::LowConfidence { .. } | Abstention::UnknownCause), "{why:?}");
 }

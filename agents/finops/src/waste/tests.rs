@@ -68,12 +68,12 @@ fn service() -> ServiceId {
 
 /// Returns for each finding the symptom, the whole days observed, the days needed, and
 /// whether picket may act on it.
-fn told(found: &[Anomaly]) -> Vec<(Symptom, f64, f64, bool)> {
+fn summarise(found: &[Anomaly]) -> Vec<(Symptom, f64, f64, bool)> {
     found.iter().map(|a| (a.symptom, a.value.floor(), a.expected.ceil(), a.is_established())).collect()
 }
 
 #[test]
-fn what_has_never_reported_a_request_is_never_idle() {
+fn service_without_request_metrics_is_never_idle() {
     let mut silent = Workload::new(None);
     for day in 1..=20 {
         assert!(silent.after_days(1.0).iter().all(|a| a.symptom != Symptom::Idle), "day {day}");
@@ -81,30 +81,30 @@ fn what_has_never_reported_a_request_is_never_idle() {
 }
 
 #[test]
-fn two_weeks_without_a_request_are_idle_and_less_is_only_told() {
+fn idle_finding_is_actionable_after_two_weeks() {
     let mut quiet = Workload::new(Some(7));
-    assert_eq!(told(&quiet.after_days(0.9)), []);
-    assert_eq!(told(&quiet.after_days(2.6)), [(Symptom::Idle, 3.0, 14.0, false)]);
-    assert_eq!(told(&quiet.after_days(10.4)), [(Symptom::Idle, 13.0, 14.0, false)]);
-    assert_eq!(told(&quiet.after_days(0.2)), [(Symptom::Idle, 14.0, 14.0, true)]);
+    assert_eq!(summarise(&quiet.after_days(0.9)), []);
+    assert_eq!(summarise(&quiet.after_days(2.6)), [(Symptom::Idle, 3.0, 14.0, false)]);
+    assert_eq!(summarise(&quiet.after_days(10.4)), [(Symptom::Idle, 13.0, 14.0, false)]);
+    assert_eq!(summarise(&quiet.after_days(0.2)), [(Symptom::Idle, 14.0, 14.0, true)]);
     quiet.replicas = None;
-    assert_eq!(told(&quiet.after_days(0.1)), [], "nobody knows how many pods there should be");
+    assert_eq!(summarise(&quiet.after_days(0.1)), [], "the desired replica count is unknown");
     quiet.replicas = Some(3);
-    assert_eq!(told(&quiet.after_days(0.1)), [], "one of three says nothing");
+    assert_eq!(summarise(&quiet.after_days(0.1)), [], "one of three pods does not report");
 }
 
 #[test]
-fn what_is_called_now_and_then_is_idle_after_three_times_its_pause() {
+fn idle_needs_three_times_longest_pause() {
     let mut monthly = Workload::new(Some(7));
     monthly.after_days(10.0);
     monthly.served = Some(8);
-    assert_eq!(told(&monthly.after_days(9.0)), [], "it has paused for longer before");
-    assert_eq!(told(&monthly.after_days(16.0)), [(Symptom::Idle, 24.0, 30.0, false)]);
-    assert_eq!(told(&monthly.after_days(6.0)), [(Symptom::Idle, 30.0, 30.0, true)]);
+    assert_eq!(summarise(&monthly.after_days(9.0)), [], "it has paused for longer before");
+    assert_eq!(summarise(&monthly.after_days(16.0)), [(Symptom::Idle, 24.0, 30.0, false)]);
+    assert_eq!(summarise(&monthly.after_days(6.0)), [(Symptom::Idle, 30.0, 30.0, true)]);
 }
 
 #[test]
-fn requests_are_far_above_use_only_when_the_use_of_every_pod_is_known_for_a_day() {
+fn rightsizing_needs_a_day_of_usage_from_every_pod() {
     let found = |read, days| {
         let mut workload = Workload::new(None);
         workload.read = read;

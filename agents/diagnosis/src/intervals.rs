@@ -18,8 +18,7 @@ pub(crate) fn window_ms(least_ms: i64, reports: i64, service: &ServiceId, contex
     every_ms(service, context).map_or(least_ms, |every_ms| least_ms.max(every_ms.saturating_mul(reports)))
 }
 
-/// Returns the reporting interval of the service. If the service does not report its requests, only its callers show how it is, so their
-/// intervals count.
+/// Returns the reporting interval of the service. If it does not report its requests, returns the longest interval of its callers.
 pub(crate) fn every_ms(service: &ServiceId, context: &DiagnosisContext) -> Option<i64> {
     let own = |service: &ServiceId| Some(context.readings.get(service)?.requests_reported?.1);
     own(service).or_else(|| context.graph.callers(service).iter().filter_map(own).max())

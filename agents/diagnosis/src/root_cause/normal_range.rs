@@ -18,7 +18,7 @@ const FIT_ROWS_MIN: usize = 50;
 
 /// How far a window deviates.
 #[derive(Copy, Clone, Debug, Default, PartialEq)]
-pub(crate) struct Straying {
+pub(crate) struct WindowDeviation {
     /// Rise above the usual level and above the level just before, whichever is higher. It is a log
     /// ratio; for availability, a share of the usual level.
     pub up: f64,
@@ -36,7 +36,7 @@ pub(crate) struct Straying {
 
 /// The normal range, learned from the normal period.
 #[derive(Clone, Debug)]
-pub(crate) struct Yardstick {
+pub(crate) struct NormalRange {
     kind: MetricKind,
     /// Median of the positive values, in the series' unit.
     level: f64,
@@ -91,7 +91,7 @@ fn quantile(sorted: &[f64], share: f64) -> f64 {
     low + (high - low) * at.fract()
 }
 
-impl Yardstick {
+impl NormalRange {
     /// Learns from every window of this shape whose incident steps are all usable. Returns
     /// `None` if there are too few.
     pub fn learn(
@@ -117,7 +117,7 @@ impl Yardstick {
             if !incident.clone().all(usable) {
                 continue;
             }
-            if let Some((up, down)) = learned.stray(&scaled[from..from + shape.length()], shape) {
+            if let Some((up, down)) = learned.rise_and_fall(&scaled[from..from + shape.length()], shape) {
                 ups.push(up);
                 downs.push(down);
             }
@@ -162,7 +162,7 @@ impl Yardstick {
 
     /// Returns how far the mean of two steps rises and falls beyond the usual level
     /// and the level just before.
-    fn stray(&self, scaled: &[f64], shape: WindowShape) -> Option<(f64, f64)> {
+    fn rise_and_fall(&self, scaled: &[f64], shape: WindowShape) -> Option<(f64, f64)> {
         let (before, during) = scaled.split_at(shape.before.min(scaled.len()));
         let during = finite(during);
         if during.is_empty() {
@@ -177,14 +177,14 @@ impl Yardstick {
     }
 
     /// Measures how far a window deviates. Returns `None` if the incident has no values.
-    pub fn measure(&self, readings: &[f64], traffic: Option<&[f64]>, shape: WindowShape) -> Option<Straying> {
+    pub fn measure(&self, readings: &[f64], traffic: Option<&[f64]>, shape: WindowShape) -> Option<WindowDeviation> {
         let scaled = self.scaled(readings, traffic);
-        let (up, down) = self.stray(&scaled, shape)?;
+        let (up, down) = self.rise_and_fall(&scaled, shape)?;
         let during = shape.before.min(scaled.len());
         let level = mean(&self.excess(readings, traffic)[during..]);
         let as_high = level.map_or(self.means.len(), |level| self.means.len() - self.means.partition_point(|m| *m < level));
         let surprise = -((as_high + 1) as f64 / (self.means.len() + 1) as f64).log10();
         let onset = scaled[during..].iter().position(|v| v - self.usual >= self.up_unit || self.usual - v >= self.down_unit);
-        Some(Straying { up, up_sigma: up / self.up_unit, down, down_sigma: down / self.down_unit, surprise, onset })
+        Some(WindowDeviation { up, up_sigma: up / self.up_unit, down, down_sigma: down / self.down_unit, surprise, onset })
     }
 }

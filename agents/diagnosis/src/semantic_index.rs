@@ -14,7 +14,7 @@ const CANDIDATES_MAX: usize = 16;
 const PASSAGES_PER_CANDIDATE_MAX: usize = 6;
 
 /// An embedder and the embeddings of the passages.
-pub struct Meaning {
+pub struct SemanticIndex {
     embedder: Arc<dyn Embedder>,
     vectors: Vec<Vec<f32>>,
     late: LateInteraction,
@@ -29,55 +29,55 @@ pub struct Owners<'a> {
     pub documents: usize,
 }
 
-impl Meaning {
+impl SemanticIndex {
     /// Embeds the texts of all passages.
     pub fn new(embedder: Arc<dyn Embedder>, texts: &[String]) -> PortResult<Self> {
         let embeddings = embedder.embed_tokens(texts)?;
         let dimension = embedder.dimension();
         let fits = embeddings.iter().all(|e| e.whole.len() == dimension && e.tokens.dimension() == dimension);
         if embeddings.len() != texts.len() || !fits {
-            return Err(damaged("not one vector of the stated length per text"));
+            return Err(damaged("expected one vector of the stated dimension per text"));
         }
         let (vectors, tokens) = embeddings.into_iter().map(|e| (e.whole, e.tokens)).unzip();
         Ok(Self { embedder, vectors, late: LateInteraction::new(tokens) })
     }
 
     /// Embeds a query.
-    pub fn ask(&self, query: &str) -> PortResult<Embedding> {
-        let mut asked = self.embedder.embed_tokens(&[query.to_owned()])?;
-        if asked.is_empty() { Err(damaged("no vector for the query")) } else { Ok(asked.swap_remove(0)) }
+    pub fn embed_query(&self, query: &str) -> PortResult<Embedding> {
+        let mut embedded = self.embedder.embed_tokens(&[query.to_owned()])?;
+        if embedded.is_empty() { Err(damaged("no vector for the query")) } else { Ok(embedded.swap_remove(0)) }
     }
 
-    fn cosines(&self, asked: &Embedding) -> Vec<f64> {
-        let cosine = |vector: &Vec<f32>| vector.iter().zip(&asked.whole).map(|(a, b)| f64::from(a * b)).sum();
+    fn cosines(&self, embedded: &Embedding) -> Vec<f64> {
+        let cosine = |vector: &Vec<f32>| vector.iter().zip(&embedded.whole).map(|(a, b)| f64::from(a * b)).sum();
         self.vectors.iter().map(cosine).collect()
     }
 
     /// Returns the mean and the standard deviation of the cosines between a query and all passages.
-    pub fn scale(&self, asked: &Embedding) -> (f64, f64) {
-        scale(&self.cosines(asked))
+    pub fn scale(&self, embedded: &Embedding) -> (f64, f64) {
+        scale(&self.cosines(embedded))
     }
 
     /// Returns a score for each passage. `words` has the normalised word score of each document.
     /// Three values count equally: the document's word score, the document's token score, and the
     /// mean of the passage's cosine and token score.
-    pub fn scores(&self, asked: &Embedding, words: &[f64], owners: &Owners<'_>) -> Vec<f64> {
-        let cosines = normalised(&self.cosines(asked));
+    pub fn scores(&self, embedded: &Embedding, words: &[f64], owners: &Owners<'_>) -> Vec<f64> {
+        let cosines = normalised(&self.cosines(embedded));
         let first: Vec<f64> = owners.of.iter().zip(&cosines).map(|(document, near)| words[*document] + near).collect();
-        let Some(asked) = self.late.ask(&asked.tokens) else { return first };
+        let Some(embedded) = self.late.prepare_query(&embedded.tokens) else { return first };
 
         let mut of_passages = vec![None; cosines.len()];
         let mut of_documents = vec![None; owners.documents];
         for passages in candidates(&first, owners) {
             let mut of_document: Vec<f32> = Vec::new();
             for passage in &passages {
-                let nearest = self.late.nearest(&asked, *passage);
-                of_passages[*passage] = Some(asked.score(&nearest));
+                let nearest = self.late.nearest(&embedded, *passage);
+                of_passages[*passage] = Some(embedded.score(&nearest));
                 of_document.resize(nearest.len(), f32::NEG_INFINITY);
                 of_document.iter_mut().zip(nearest).for_each(|(best, near)| *best = best.max(near));
             }
             if let Some(passage) = passages.first() {
-                of_documents[owners.of[*passage]] = Some(asked.score(&of_document));
+                of_documents[owners.of[*passage]] = Some(embedded.score(&of_document));
             }
         }
         let (of_passages, of_documents) = (normalised_some(&of_passages), normalised_some(&of_documents));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_is_the_farthest() {
+    fn missing_score_ranks_lowest() {
         let normal = normalised_some(&[None, Some(2.0), Some(4.0), None]);
         assert_eq!(normal, [-1.0, -1.0, 1.0, -1.0]);
         assert_eq!(normalised_some(&[None, None]), [0.0, 0.0]);
