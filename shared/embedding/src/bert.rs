@@ -1,7 +1,7 @@
 //! The BERT encoder (Devlin et al., 2018). One pass takes several texts; their tokens are stored
 //! one after another, so there is no padding and no mask.
 
-use super::matrix::{Packed, TILE};
+use super::matrix::{PackedMatrix, TILE};
 use super::pointwise::{Norm, gelu, softmax};
 use super::weights::Weights;
 use rayon::prelude::*;
@@ -21,7 +21,6 @@ const PASS_TOKENS: usize = 256;
 /// The fields of `config.json` that determine the network.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Config {
-    /// Size of the vocabulary.
     pub vocab_size: usize,
     /// Length of a token's vector.
     pub hidden_size: usize,
@@ -63,7 +62,7 @@ impl Config {
         }
         let (hidden, heads) = (config.hidden_size, config.num_attention_heads);
         if !hidden.is_multiple_of(heads) {
-            return Err(format!("hidden_size {hidden} is no multiple of num_attention_heads {heads}"));
+            return Err(format!("hidden_size {hidden} is not a multiple of num_attention_heads {heads}"));
         }
         if config.hidden_act != "gelu" {
             return Err(format!("hidden_act is {:?}; only \"gelu\" is supported", config.hidden_act));
@@ -89,24 +88,24 @@ pub struct Tokens<'a> {
 
 /// A linear layer: a matrix product plus a bias.
 pub struct Dense {
-    weight: Packed,
+    weight: PackedMatrix,
     bias: Vec<f32>,
 }
 
 impl Dense {
     /// Reads the tensors `name.weight` and `name.bias`.
     pub fn load(weights: &Weights<'_>, name: &str, from: usize, to: usize) -> Result<Self, String> {
-        Self::joined(weights, &[name], from, to)
+        Self::fused(weights, &[name], from, to)
     }
 
-    /// Joins several linear layers with the same input into one; their outputs stand side by side.
-    fn joined(weights: &Weights<'_>, names: &[&str], from: usize, to: usize) -> Result<Self, String> {
+    /// Fuses several linear layers with the same input into one that concatenates their outputs.
+    fn fused(weights: &Weights<'_>, names: &[&str], from: usize, to: usize) -> Result<Self, String> {
         let (mut all, mut bias) = (Vec::with_capacity(names.len() * from * to), Vec::with_capacity(names.len() * to));
         for name in names {
             all.extend(weights.get(&format!("{name}.weight"), &[to, from])?);
             bias.extend(weights.get(&format!("{name}.bias"), &[to])?);
         }
-        Ok(Self { weight: Packed::new(from, names.len() * to, |row, column| all[column * from + row]), bias })
+        Ok(Self { weight: PackedMatrix::new(from, names.len() * to, |row, column| all[column * from + row]), bias })
     }
 
     /// Applies the layer to each row of `x` and writes the result to `out`, using `parts` threads.
@@ -117,9 +116,9 @@ impl Dense {
 
 struct Layer {
     /// Computes queries, keys and values in one product.
-    asked: Dense,
-    joined: Dense,
-    joined_norm: Norm,
+    qkv: Dense,
+    attention_output: Dense,
+    attention_norm: Norm,
     up: Dense,
     down: Dense,
     down_norm: Norm,
@@ -129,11 +128,11 @@ impl Layer {
     fn load(weights: &Weights<'_>, layer: &str, config: &Config) -> Result<Self, String> {
         let (hidden, wide) = (config.hidden_size, config.intermediate_size);
         let name = |part: &str| format!("{layer}.{part}");
-        let asked = ["attention.self.query", "attention.self.key", "attention.self.value"].map(name);
+        let qkv = ["attention.self.query", "attention.self.key", "attention.self.value"].map(name);
         Ok(Self {
-            asked: Dense::joined(weights, &asked.each_ref().map(String::as_str), hidden, hidden)?,
-            joined: Dense::load(weights, &name("attention.output.dense"), hidden, hidden)?,
-            joined_norm: norm(weights, &name("attention.output.LayerNorm"), config)?,
+            qkv: Dense::fused(weights, &qkv.each_ref().map(String::as_str), hidden, hidden)?,
+            attention_output: Dense::load(weights, &name("attention.output.dense"), hidden, hidden)?,
+            attention_norm: norm(weights, &name("attention.output.LayerNorm"), config)?,
             up: Dense::load(weights, &name("intermediate.dense"), hidden, wide)?,
             down: Dense::load(weights, &name("output.dense"), wide, hidden)?,
             down_norm: norm(weights, &name("output.LayerNorm"), config)?,
@@ -141,15 +140,15 @@ impl Layer {
     }
 
     /// Computes the part of the layer after attention, where each row is independent.
-    fn rest(&self, rows: &mut [f32], attended: &[f32], parts: usize) {
+    fn after_attention(&self, rows: &mut [f32], attended: &[f32], parts: usize) {
         let mut added = vec![0.0; rows.len()];
-        self.joined.apply(attended, &mut added, parts);
-        self.joined_norm.of_sums(rows, &added);
-        let mut wide = vec![0.0; rows.len() / self.joined_norm.weight.len() * self.up.bias.len()];
+        self.attention_output.apply(attended, &mut added, parts);
+        self.attention_norm.add_and_normalise(rows, &added);
+        let mut wide = vec![0.0; rows.len() / self.attention_norm.weight.len() * self.up.bias.len()];
         self.up.apply(rows, &mut wide, parts);
         gelu(&mut wide);
         self.down.apply(&wide, &mut added, parts);
-        self.down_norm.of_sums(rows, &added);
+        self.down_norm.add_and_normalise(rows, &added);
     }
 }
 
@@ -189,7 +188,7 @@ impl Bert {
 
     /// Runs the model over all texts and returns `of(index, vectors)` for each, in the order of
     /// `texts`. Short texts share a pass, and passes run in parallel.
-    pub fn each<T: Send>(&self, texts: &[Tokens<'_>], of: impl Fn(usize, &[f32]) -> T + Sync) -> Result<Vec<T>, String> {
+    pub fn map_encoded<T: Send>(&self, texts: &[Tokens<'_>], of: impl Fn(usize, &[f32]) -> T + Sync) -> Result<Vec<T>, String> {
         let pass = |places: Vec<usize>| {
             let own: Vec<_> = places.iter().map(|place| texts[*place]).collect();
             let vectors = self.forward(&own)?;
@@ -219,12 +218,12 @@ impl Bert {
             false => (count.div_ceil(turns).next_multiple_of(TILE), 1),
         };
         for layer in &self.layers {
-            let mut asked = vec![0.0; 3 * rows.len()];
-            let blocks = rows.par_chunks(block * hidden).zip(asked.par_chunks_mut(3 * block * hidden));
-            blocks.for_each(|(rows, asked)| layer.asked.apply(rows, asked, parts));
-            let attended = self.attended(texts, &asked);
+            let mut qkv = vec![0.0; 3 * rows.len()];
+            let blocks = rows.par_chunks(block * hidden).zip(qkv.par_chunks_mut(3 * block * hidden));
+            blocks.for_each(|(rows, qkv)| layer.qkv.apply(rows, qkv, parts));
+            let attended = self.attention(texts, &qkv);
             let blocks = rows.par_chunks_mut(block * hidden).zip(attended.par_chunks(block * hidden));
-            blocks.for_each(|(rows, attended)| layer.rest(rows, attended, parts));
+            blocks.for_each(|(rows, attended)| layer.after_attention(rows, attended, parts));
         }
         Ok(rows)
     }
@@ -244,20 +243,20 @@ impl Bert {
             for ((id, kind), position) in text.ids.iter().zip(text.types).zip(self.positions.chunks_exact(hidden)) {
                 let entries = |table: &'_ [f32], place: u32| Some(place as usize * hidden).filter(|from| *from < table.len());
                 let word = entries(&self.words, *id).ok_or_else(|| format!("token {id} is beyond the model's vocabulary"))?;
-                let kind = entries(&self.types, *kind).ok_or_else(|| format!("the model knows no token type {kind}"))?;
+                let kind = entries(&self.types, *kind).ok_or_else(|| format!("the model has no token type {kind}"))?;
                 let begin = rows.len();
                 rows.extend(
                     self.words[word..][..hidden].iter().zip(&self.types[kind..][..hidden]).zip(position).map(|((w, t), p)| w + t + p),
                 );
-                self.norm.of_row(&mut rows[begin..]);
+                self.norm.normalise(&mut rows[begin..]);
             }
         }
         Ok(rows)
     }
 
     /// Computes scaled dot-product attention (Vaswani et al., 2017) within each text. A row of
-    /// `asked` holds a token's query, key and value.
-    fn attended(&self, texts: &[Tokens<'_>], asked: &[f32]) -> Vec<f32> {
+    /// `qkv` holds a token's query, key and value.
+    fn attention(&self, texts: &[Tokens<'_>], qkv: &[f32]) -> Vec<f32> {
         let (hidden, heads) = (self.config.hidden_size, self.config.num_attention_heads);
         let (stride, size) = (3 * hidden, hidden / heads);
         let mut begin = 0;
@@ -268,21 +267,21 @@ impl Bert {
         });
         let of_heads: Vec<_> = of_heads.collect();
         let of_head = |(rows, first): &(std::ops::Range<usize>, usize)| {
-            let (asked, count) = (&asked[rows.start * stride..rows.end * stride], rows.len());
-            let keys = Packed::new(size, count, |entry, row| asked[row * stride + hidden + first + entry]);
-            let values = Packed::new(count, size, |row, entry| asked[row * stride + 2 * hidden + first + entry]);
+            let (qkv, count) = (&qkv[rows.start * stride..rows.end * stride], rows.len());
+            let keys = PackedMatrix::new(size, count, |entry, row| qkv[row * stride + hidden + first + entry]);
+            let values = PackedMatrix::new(count, size, |row, entry| qkv[row * stride + 2 * hidden + first + entry]);
             let mut out = vec![0.0; count * size];
-            let mut near = vec![0.0; count.min(ROWS_MAX) * count];
+            let mut scores = vec![0.0; count.min(ROWS_MAX) * count];
             for (place, out) in out.chunks_mut(ROWS_MAX * size).enumerate() {
-                let near = &mut near[..out.len() / size * count];
-                keys.product(&asked[place * ROWS_MAX * stride + first..], stride, None, near);
-                softmax(near, count, 1.0 / (size as f32).sqrt());
-                values.product(near, count, None, out);
+                let scores = &mut scores[..out.len() / size * count];
+                keys.product(&qkv[place * ROWS_MAX * stride + first..], stride, None, scores);
+                softmax(scores, count, 1.0 / (size as f32).sqrt());
+                values.product(scores, count, None, out);
             }
             out
         };
         let found: Vec<_> = of_heads.par_iter().with_min_len(heads.div_ceil(4)).map(of_head).collect();
-        let mut all = vec![0.0; asked.len() / 3];
+        let mut all = vec![0.0; qkv.len() / 3];
         for ((rows, first), found) in of_heads.into_iter().zip(found) {
             for (all, found) in all[rows.start * hidden..rows.end * hidden].chunks_exact_mut(hidden).zip(found.chunks_exact(size)) {
                 all[first..first + size].copy_from_slice(found);

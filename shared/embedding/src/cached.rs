@@ -36,7 +36,7 @@ impl<E: Embedder> CachedEmbedder<E> {
 
     /// Returns the stored embedding, or `None` if there is no file or it is incomplete. The file
     /// holds the vector of the whole text, then those of its tokens.
-    fn kept(&self, text: &str) -> Option<Embedding> {
+    fn load(&self, text: &str) -> Option<Embedding> {
         let bytes = fs::read(self.file_of(text)).ok()?;
         let (own, tokens) = bytes.split_at_checked(self.inner.dimension() * size_of::<f32>())?;
         let (floats, _) = own.as_chunks::<4>();
@@ -45,7 +45,7 @@ impl<E: Embedder> CachedEmbedder<E> {
         Some(Embedding { whole, tokens })
     }
 
-    fn keep(&self, text: &str, embedding: &Embedding) -> std::io::Result<()> {
+    fn store(&self, text: &str, embedding: &Embedding) -> std::io::Result<()> {
         fs::create_dir_all(&self.folder)?;
         let file = self.file_of(text);
         // Another process may store the same text at the same time, so each writes a file of its
@@ -60,15 +60,15 @@ impl<E: Embedder> CachedEmbedder<E> {
 
 impl<E: Embedder> Embedder for CachedEmbedder<E> {
     fn embed_tokens(&self, texts: &[String]) -> PortResult<Vec<Embedding>> {
-        let mut embeddings: Vec<Option<Embedding>> = texts.iter().map(|t| self.kept(t)).collect();
+        let mut embeddings: Vec<Option<Embedding>> = texts.iter().map(|t| self.load(t)).collect();
         let missing: Vec<usize> = (0..texts.len()).filter(|i| embeddings[*i].is_none()).collect();
         let asked: Vec<String> = missing.iter().map(|i| texts[*i].clone()).collect();
         let made = if asked.is_empty() { Vec::new() } else { self.inner.embed_tokens(&asked)? };
         for (index, embedding) in missing.into_iter().zip(made) {
             if !self.sealed.load(Ordering::Relaxed)
-                && let Err(error) = self.keep(&texts[index], &embedding)
+                && let Err(error) = self.store(&texts[index], &embedding)
             {
-                tracing::warn!(%error, folder = %self.folder.display(), "an embedding cannot be kept; it will be made again next time");
+                tracing::warn!(%error, folder = %self.folder.display(), "cannot cache an embedding; it will be recomputed next time");
             }
             embeddings[index] = Some(embedding);
         }
@@ -87,13 +87,13 @@ mod tests {
     use picket_diagnosis::embed_hash::HashEmbedder;
 
     #[test]
-    fn it_passes_the_suite_of_an_embedder() {
+    fn passes_conformance_suite() {
         let folder = tempfile::tempdir().unwrap();
         picket_diagnosis::conformance::embedder(&CachedEmbedder::new(HashEmbedder, folder.path().to_owned()));
     }
 
     #[test]
-    fn what_is_kept_comes_from_disk_and_nothing_is_kept_once_sealed() {
+    fn reads_from_disk_and_stops_writing_when_sealed() {
         let folder = tempfile::tempdir().unwrap();
         let files = || fs::read_dir(folder.path()).unwrap().count();
         let embedder = CachedEmbedder::new(HashEmbedder, folder.path().to_owned());
@@ -103,12 +103,12 @@ mod tests {
         // The changed vector comes back, which shows that it was read from the file
         // and not computed again.
         let changed = Embedding { whole: vec![0.5; embedder.dimension()], tokens: first[1].tokens.clone() };
-        embedder.keep(&texts[0], &changed).unwrap();
+        embedder.store(&texts[0], &changed).unwrap();
         assert_eq!(embedder.embed_tokens(&texts).unwrap(), [changed, first[1].clone()]);
         let whole = fs::read(embedder.file_of(&texts[1])).unwrap();
         for torn in [&b"torn"[..], &whole[..whole.len() - 1]] {
             fs::write(embedder.file_of(&texts[0]), torn).unwrap();
-            assert_eq!(embedder.embed_tokens(&texts).unwrap(), first, "a damaged file is made anew");
+            assert_eq!(embedder.embed_tokens(&texts).unwrap(), first, "a damaged file is recomputed");
         }
         embedder.seal();
         embedder.embed(&["a query".to_owned()]).unwrap();

@@ -119,14 +119,14 @@ impl PairScorer for CrossEncoder {
         let pairs = pairs.map_err(|e| refused(format!("a pair cannot be tokenised: {e}")))?;
         if pairs.iter().any(Encoding::is_empty) {
             return Err(refused(
-                "the tokenizer makes no tokens of a pair, not even marks: its tokenizer.json lacks a post_processor".to_owned(),
+                "the tokenizer produced no tokens for a pair, not even special tokens: tokenizer.json lacks a post_processor".to_owned(),
             ));
         }
         let tokens: Vec<_> = pairs.iter().map(|pair| Tokens { ids: pair.get_ids(), types: pair.get_type_ids() }).collect();
-        let scores = self.bert.each(&tokens, |_, vectors| self.head(vectors)).map_err(|e| refused(format!("the model failed: {e}")))?;
+        let scores = self.bert.map_encoded(&tokens, |_, vectors| self.head(vectors)).map_err(|e| refused(format!("the model failed: {e}")))?;
         match scores.iter().all(|score| score.is_finite()) {
             true => Ok(scores),
-            false => Err(refused("the model's score is no number: its weights are of no use".to_owned())),
+            false => Err(refused("the model returned a non-finite score; its weights are unusable".to_owned())),
         }
     }
 }
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn scores_are_those_of_the_reference_however_pairs_are_batched() {
+    fn scores_match_reference_in_any_batch() {
         for labels in [1, 2] {
             let encoder = CrossEncoder::load(&fixture(labels)).unwrap();
             let expected: Vec<Expected> = serde_json::from_slice(&std::fs::read(fixture(labels).join("expected.json")).unwrap()).unwrap();
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused_with_its_name() {
+    fn rejects_missing_or_incompatible_files() {
         let dir = tempfile::tempdir().unwrap();
         let error = CrossEncoder::load(dir.path()).unwrap_err().to_string();
         assert!(error.contains("config.json") && !error.contains("MiniLM"), "{error}");

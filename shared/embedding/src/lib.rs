@@ -103,7 +103,7 @@ impl Embedder for MiniLm {
         let tokens: Vec<_> = encodings.iter().map(|text| Tokens { ids: text.get_ids(), types: text.get_type_ids() }).collect();
         let embedding =
             |place: usize, vectors: &[f32]| Embedding { whole: self.mean(vectors), tokens: self.tokens(&encodings[place], vectors) };
-        self.model.each(&tokens, embedding).map_err(|e| refused(format!("the model failed: {e}")))
+        self.model.map_encoded(&tokens, embedding).map_err(|e| refused(format!("the model failed: {e}")))
     }
 
     fn dimension(&self) -> usize {

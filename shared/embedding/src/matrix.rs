@@ -1,4 +1,4 @@
-//! Matrix products for matrices that are used many times. [`Packed`] stores the entries once in the
+//! Matrix products for matrices that are used many times. [`PackedMatrix`] stores the entries once in the
 //! order in which the processor reads them.
 //!
 //! The layout and the register tiles follow Goto and van de Geijn, 2008, "Anatomy of
@@ -18,7 +18,7 @@ const BLOCK: usize = 16 * TILE;
 
 /// A matrix with `inner` rows, stored in panels of a few columns each. A product reads each
 /// panel from beginning to end.
-pub struct Packed {
+pub struct PackedMatrix {
     inner: usize,
     columns: usize,
     /// Columns per panel. The last panel is filled up with zeros.
@@ -30,15 +30,15 @@ pub struct Packed {
 }
 
 /// Bytes of a cache line on most processors.
-const LINE: usize = 64;
+const CACHE_LINE_BYTES: usize = 64;
 
-impl Packed {
+impl PackedMatrix {
     /// Packs a matrix; `at(row, column)` returns its entries.
     pub fn new(inner: usize, columns: usize, at: impl Fn(usize, usize) -> f32) -> Self {
         let width = Arch::new().dispatch(Width);
         let length = inner * columns.next_multiple_of(width);
-        let mut entries = vec![0.0; length + LINE / size_of::<f32>()];
-        let begin = entries.as_ptr().align_offset(LINE).min(LINE / size_of::<f32>());
+        let mut entries = vec![0.0; length + CACHE_LINE_BYTES / size_of::<f32>()];
+        let begin = entries.as_ptr().align_offset(CACHE_LINE_BYTES).min(CACHE_LINE_BYTES / size_of::<f32>());
         for (panel, first) in entries[begin..][..length].chunks_exact_mut((inner * width).max(1)).zip((0..columns).step_by(width)) {
             for column in 0..width.min(columns - first) {
                 let down = panel.iter_mut().skip(column).step_by(width);
@@ -51,7 +51,7 @@ impl Packed {
     /// Writes `x` times the matrix, plus `bias` in each row, to `out`. Rows of `x` begin every
     /// `stride` entries; rows of `out` follow each other without gaps.
     pub fn product(&self, x: &[f32], stride: usize, bias: Option<&[f32]>, out: &mut [f32]) {
-        self.some(x, stride, bias, 0..self.columns, out);
+        self.product_of_columns(x, stride, bias, 0..self.columns, out);
     }
 
     /// Same as [`Self::product`], but divides the columns among `parts` threads. This is faster for
@@ -65,7 +65,7 @@ impl Packed {
         let part = |first: &usize| {
             let columns = *first..self.columns.min(first + each);
             let mut part = vec![0.0; x.len() / self.inner * columns.len()];
-            self.some(x, self.inner, bias, columns.clone(), &mut part);
+            self.product_of_columns(x, self.inner, bias, columns.clone(), &mut part);
             (columns, part)
         };
         let parts: Vec<_> = firsts.par_iter().map(part).collect();
@@ -76,7 +76,7 @@ impl Packed {
         }
     }
 
-    fn some(&self, x: &[f32], stride: usize, bias: Option<&[f32]>, columns: Range<usize>, out: &mut [f32]) {
+    fn product_of_columns(&self, x: &[f32], stride: usize, bias: Option<&[f32]>, columns: Range<usize>, out: &mut [f32]) {
         Arch::new().dispatch(Product { matrix: self, x, stride, bias, columns, out });
     }
 }
@@ -94,7 +94,7 @@ impl WithSimd for Width {
 }
 
 struct Product<'a> {
-    matrix: &'a Packed,
+    matrix: &'a PackedMatrix,
     x: &'a [f32],
     stride: usize,
     bias: Option<&'a [f32]>,
@@ -108,7 +108,7 @@ impl WithSimd for Product<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) {
-        let Packed { inner, width, begin, ref entries, .. } = *self.matrix;
+        let PackedMatrix { inner, width, begin, ref entries, .. } = *self.matrix;
         let wide = self.columns.len();
         let panels = &entries[begin + self.columns.start * inner..];
         for (block, out) in self.out.chunks_mut(BLOCK * wide).enumerate() {
@@ -180,11 +180,11 @@ mod tests {
     }
 
     #[test]
-    fn a_product_is_that_of_the_definition_for_any_shape() {
+    fn product_matches_naive_implementation() {
         for (rows, inner, columns) in [(1, 1, 1), (5, 7, 3), (6, 32, 16), (13, 33, 100), (200, 40, 65)] {
             let stride = inner + 3;
             let (x, y, bias) = (entries(rows * stride, 1), entries(inner * columns, 2), entries(columns, 3));
-            let packed = Packed::new(inner, columns, |row, column| y[row * columns + column]);
+            let packed = PackedMatrix::new(inner, columns, |row, column| y[row * columns + column]);
             let (mut out, mut bare) = (vec![f32::NAN; rows * columns], vec![f32::NAN; rows * columns]);
             packed.product(&x, stride, Some(&bias), &mut out);
             packed.product(&x, stride, None, &mut bare);

@@ -45,11 +45,11 @@ fn locate_among(named: Option<PathBuf>, cache: Option<PathBuf>) -> PortResult<Pa
             check(&dir)?;
             Ok(dir)
         }
-        dir => Err(PortError::NotFound { what: format!("the embedding model all-MiniLM-L6-v2 ({})", ways(dir.as_deref())) }),
+        dir => Err(PortError::NotFound { what: format!("the embedding model all-MiniLM-L6-v2 ({})", install_hint(dir.as_deref())) }),
     }
 }
 
-fn ways(cache: Option<&Path>) -> String {
+fn install_hint(cache: Option<&Path>) -> String {
     let cache = cache.map_or_else(|| format!("~/.cache/{CACHE_PATH}"), |dir| dir.display().to_string());
     format!(
         "looked in {DIR_VARIABLE}, which is not set, and in {cache}; three ways to get it: set {DIR_VARIABLE} to a directory with {CONFIG}, {TOKENIZER} \
@@ -61,12 +61,12 @@ fn ways(cache: Option<&Path>) -> String {
 /// Checks that the directory has all files and that their checksums are right.
 pub fn check(dir: &Path) -> PortResult<()> {
     if !dir.join(CONFIG).is_file() {
-        return Err(PortError::NotFound { what: format!("{} ({})", dir.join(CONFIG).display(), ways(None)) });
+        return Err(PortError::NotFound { what: format!("{} ({})", dir.join(CONFIG).display(), install_hint(None)) });
     }
     for (file, expected) in CHECKSUMS {
         let path = dir.join(file);
         if !path.is_file() {
-            return Err(PortError::NotFound { what: format!("{} ({})", path.display(), ways(None)) });
+            return Err(PortError::NotFound { what: format!("{} ({})", path.display(), install_hint(None)) });
         }
         let found = hex::encode(Sha256::digest(read(dir, file)?));
         if found != expected {
@@ -81,7 +81,7 @@ pub fn check(dir: &Path) -> PortResult<()> {
 pub fn read(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
     let path = dir.join(file);
     let unreadable = |e: std::io::Error| match e.kind() {
-        std::io::ErrorKind::NotFound => PortError::NotFound { what: format!("{} ({})", path.display(), ways(None)) },
+        std::io::ErrorKind::NotFound => PortError::NotFound { what: format!("{} ({})", path.display(), install_hint(None)) },
         _ => PortError::Unavailable { what: path.display().to_string(), why: e.to_string() },
     };
     let mut bytes = Vec::new();

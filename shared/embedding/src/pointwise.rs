@@ -20,13 +20,13 @@ pub struct Norm {
 
 impl Norm {
     /// Adds each row of `added` to the same row of `rows` and normalises the result.
-    pub fn of_sums(&self, rows: &mut [f32], added: &[f32]) {
+    pub fn add_and_normalise(&self, rows: &mut [f32], added: &[f32]) {
         Arch::new().dispatch(Sums { norm: self, rows, added });
     }
 
     /// Normalises one row.
     #[inline(always)]
-    pub fn of_row(&self, row: &mut [f32]) {
+    pub fn normalise(&self, row: &mut [f32]) {
         let count = row.len() as f32;
         let mean = sum(row, |x| x) / count;
         let variance = sum(row, |x| (x - mean) * (x - mean)) / count;
@@ -53,7 +53,7 @@ impl WithSimd for Sums<'_> {
             for (x, y) in row.iter_mut().zip(added) {
                 *x += y;
             }
-            self.norm.of_row(row);
+            self.norm.normalise(row);
         }
     }
 }
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_normalised_each_for_itself() {
+    fn normalises_rows_independently() {
         let mut rows: Vec<f32> = (0..40).map(|n| (n * n % 23) as f32).collect();
         softmax(&mut rows, 20, 0.5);
         for row in rows.chunks(20) {
@@ -211,7 +211,7 @@ mod tests {
         }
         assert!((rows[1] / rows[0] - 0.5_f32.exp()).abs() < 1e-5, "0 and 1 are half apart");
         let norm = Norm { weight: vec![2.0; 20], bias: vec![1.0; 20], epsilon: 1e-12 };
-        norm.of_sums(&mut rows, &[3.0; 40]);
+        norm.add_and_normalise(&mut rows, &[3.0; 40]);
         for row in rows.chunks(20) {
             let mean = row.iter().sum::<f32>() / 20.0;
             let variance = row.iter().map(|x| (x - mean).powi(2)).sum::<f32>() / 20.0;

@@ -26,7 +26,7 @@ fn it_conforms() {
 }
 
 #[test]
-fn meaning_is_nearer_than_words() {
+fn similar_meaning_outranks_shared_words() {
     let Some(embedder) = located() else { return };
     let texts = [
         "the process ran out of RAM and was terminated",
@@ -67,9 +67,9 @@ fn alerts_without_names_find_their_runbooks() {
         return;
     }
     let Some(embedder) = located() else { return };
-    let shelf = documents(&set.join("documents.jsonl.xz")).unwrap().iter().map(harder).collect();
+    let corpus = documents(&set.join("documents.jsonl.xz")).unwrap().iter().map(harder).collect();
     let asked = questions(&set.join("queries-dev.jsonl"), true).unwrap();
-    let retriever = Retriever::new(shelf, Some(Arc::new(embedder))).unwrap();
+    let retriever = Retriever::new(corpus, Some(Arc::new(embedder))).unwrap();
     let report = evaluate(&retriever, &asked, || 0.0, |_, _| ()).unwrap();
     eprintln!("recall@1 {:.3}, recall@5 {:.3}, MRR {:.3}", report.recall_at_1, report.recall_at_5, report.mrr);
     assert!(report.recall_at_1 >= 0.82 && report.recall_at_5 >= 0.96, "{report:?}");

@@ -24,7 +24,7 @@ impl<'a> Weights<'a> {
             tensor.to_dtype(DType::F32).and_then(|t| t.flatten_all()).and_then(|t| t.to_vec1()).map_err(|e| format!("{name}: {e}"))?;
         match entries.iter().all(|x: &f32| x.is_finite()) {
             true => Ok(entries),
-            false => Err(format!("{name} has entries that are no finite numbers")),
+            false => Err(format!("{name} has non-finite entries")),
         }
     }
 }
