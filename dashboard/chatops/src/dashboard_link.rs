@@ -17,10 +17,10 @@ impl Dashboard {
         if text.is_empty() {
             return Ok(Self(None));
         }
-        let url = Url::parse(text).map_err(|e| format!("is not an address: {e}"))?;
+        let url = Url::parse(text).map_err(|e| format!("is not a valid URL: {e}"))?;
         let plain = url.username().is_empty() && url.password().is_none() && url.query().is_none() && url.fragment().is_none();
         if text.len() > 1024 || !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() || !plain {
-            return Err("must be http or https, a host and a path, at most 1024 characters".to_owned());
+            return Err("must be an http or https URL of at most 1024 characters, without credentials, query or fragment".to_owned());
         }
         Ok(Self(Some(url)))
     }
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_has_its_address() {
+    fn builds_links() {
         let dashboard = Dashboard::new("https://picket.example/ops").unwrap();
         assert_eq!(dashboard.entry(&"act-7".into()).unwrap(), "https://picket.example/ops#/entry/act-7");
         assert_eq!(dashboard.incident(&"api-7".into()).unwrap(), "https://picket.example/ops#/incident/api-7");

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 /// Maximum number of bytes read from a response. Useful responses are short.
 const REPLY_BYTES_MAX: usize = 64 << 10;
-/// The same for lists, which are what was asked for.
+/// Maximum number of bytes read from the response to a GET, which may be a long list.
 const LIST_BYTES_MAX: usize = 8 << 20;
 /// Maximum length of a response quoted in an error.
-const SAID_CHARS_MAX: usize = 200;
+const EXCERPT_CHARS_MAX: usize = 200;
 
 /// An HTTP client for messages and lists.
 #[derive(Clone, Debug)]
@@ -34,33 +34,33 @@ pub struct Reply {
 
 /// How to proceed after a response.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Judged {
+pub enum Disposition {
     /// The message was accepted.
     Done,
     /// The message was not accepted, but a retry may succeed.
-    Again(String),
+    Retry(String),
     /// The message was refused, and a retry cannot succeed.
-    Never(PortError),
+    Fail(PortError),
 }
 
 impl Reply {
     /// Returns the beginning of the body, for an error.
     #[must_use]
-    pub fn said(&self) -> String {
-        crate::text::clean(&String::from_utf8_lossy(&self.body), SAID_CHARS_MAX)
+    pub fn excerpt(&self) -> String {
+        crate::text::clean(&String::from_utf8_lossy(&self.body), EXCERPT_CHARS_MAX)
     }
 
     /// Evaluates only the status: 2xx means accepted, a retry may help after 408, 429 and 5xx,
     /// and all others are final.
     #[must_use]
-    pub fn by_status(&self, what: &str) -> Judged {
-        let why = || format!("{} {}", self.status.as_u16(), self.said());
+    pub fn by_status(&self, what: &str) -> Disposition {
+        let why = || format!("{} {}", self.status.as_u16(), self.excerpt());
         match self.status {
-            s if s.is_success() => Judged::Done,
-            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Judged::Again(why()),
-            s if s.is_server_error() => Judged::Again(why()),
-            StatusCode::NOT_FOUND | StatusCode::GONE => Judged::Never(PortError::NotFound { what: format!("{what} ({})", why()) }),
-            _ => Judged::Never(PortError::Refused { what: what.to_owned(), why: why() }),
+            s if s.is_success() => Disposition::Done,
+            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Disposition::Retry(why()),
+            s if s.is_server_error() => Disposition::Retry(why()),
+            StatusCode::NOT_FOUND | StatusCode::GONE => Disposition::Fail(PortError::NotFound { what: format!("{what} ({})", why()) }),
+            _ => Disposition::Fail(PortError::Refused { what: what.to_owned(), why: why() }),
         }
     }
 }
@@ -95,7 +95,7 @@ impl Http {
     /// Errors never contain the address, because the address of an incoming webhook is a secret.
     ///
     /// # Errors
-    /// Returns the error from `judge`; `Full` if the receiver requests a longer delay than one call
+    /// Returns the error from `classify`; `Full` if the receiver requests a longer delay than one call
     /// waits; `Unavailable` or `Timeout` after the last attempt.
     pub async fn post(
         &self,
@@ -103,14 +103,14 @@ impl Http {
         to: &Url,
         bearer: Option<&Secret>,
         body: &Value,
-        judge: impl Fn(&Reply) -> Judged + Send + Sync,
+        classify: impl Fn(&Reply) -> Disposition + Send + Sync,
     ) -> PortResult<Reply> {
         let body = body.to_string();
         let request = || self.client.post(to.clone()).header(header::CONTENT_TYPE, "application/json; charset=utf-8").body(body.clone());
-        self.call(what, bearer, request, REPLY_BYTES_MAX, judge).await
+        self.call(what, bearer, request, REPLY_BYTES_MAX, classify).await
     }
 
-    /// Reads a list, in the same way.
+    /// Sends a GET request, with the same retries as [`Http::post`].
     ///
     /// # Errors
     /// Same as [`Http::post`].
@@ -119,9 +119,9 @@ impl Http {
         what: &str,
         from: &Url,
         bearer: Option<&Secret>,
-        judge: impl Fn(&Reply) -> Judged + Send + Sync,
+        classify: impl Fn(&Reply) -> Disposition + Send + Sync,
     ) -> PortResult<Reply> {
-        self.call(what, bearer, || self.client.get(from.clone()), LIST_BYTES_MAX, judge).await
+        self.call(what, bearer, || self.client.get(from.clone()), LIST_BYTES_MAX, classify).await
     }
 
     async fn call(
@@ -130,21 +130,21 @@ impl Http {
         bearer: Option<&Secret>,
         request: impl Fn() -> RequestBuilder + Send + Sync,
         bytes_max: usize,
-        judge: impl Fn(&Reply) -> Judged + Send + Sync,
+        classify: impl Fn(&Reply) -> Disposition + Send + Sync,
     ) -> PortResult<Reply> {
         let mut tried = 0;
         loop {
-            let sent = Self::once(what, request(), bearer, bytes_max).await;
+            let sent = Self::send_once(what, request(), bearer, bytes_max).await;
             tried += 1;
-            let (failed, asked_ms) = match sent {
-                Ok(reply) => match judge(&reply) {
-                    Judged::Done => return Ok(reply),
-                    Judged::Never(error) => return Err(error),
-                    Judged::Again(why) => (PortError::Unavailable { what: what.to_owned(), why }, reply.retry_after_ms),
+            let (failed, requested_ms) = match sent {
+                Ok(reply) => match classify(&reply) {
+                    Disposition::Done => return Ok(reply),
+                    Disposition::Fail(error) => return Err(error),
+                    Disposition::Retry(why) => (PortError::Unavailable { what: what.to_owned(), why }, reply.retry_after_ms),
                 },
                 Err(error) => (error, None),
             };
-            match (self.backoff.wait_ms(tried, asked_ms, rand::random()), asked_ms) {
+            match (self.backoff.wait_ms(tried, requested_ms, rand::random()), requested_ms) {
                 (Some(wait_ms), _) => tokio::time::sleep(Duration::from_millis(wait_ms)).await,
                 (None, Some(retry_after_ms)) => return Err(PortError::Full { what: what.to_owned(), retry_after_ms }),
                 (None, None) => return Err(failed),
@@ -152,7 +152,7 @@ impl Http {
         }
     }
 
-    async fn once(what: &str, mut request: RequestBuilder, bearer: Option<&Secret>, bytes_max: usize) -> PortResult<Reply> {
+    async fn send_once(what: &str, mut request: RequestBuilder, bearer: Option<&Secret>, bytes_max: usize) -> PortResult<Reply> {
         let failed = |error: reqwest::Error| {
             if error.is_timeout() {
                 PortError::Timeout { what: what.to_owned() }
@@ -194,19 +194,19 @@ fn causes(error: &dyn std::error::Error) -> String {
 ///
 /// # Errors
 /// Returns why the address is invalid, without quoting it.
-pub fn outside_url(text: &str) -> Result<Url, String> {
+pub fn parse_secure_url(text: &str) -> Result<Url, String> {
     const CHARS_MAX: usize = 2048;
     if text.len() > CHARS_MAX {
         return Err(format!("is longer than {CHARS_MAX} characters"));
     }
-    let url = Url::parse(text).map_err(|e| format!("is not an address: {e}"))?;
+    let url = Url::parse(text).map_err(|e| format!("is not a valid URL: {e}"))?;
     if !url.username().is_empty() || url.password().is_some() {
-        return Err("must not hold a user or password".to_owned());
+        return Err("must not contain a user or password".to_owned());
     }
     let is_loopback = matches!(url.host_str(), Some("127.0.0.1" | "localhost" | "[::1]"));
     match url.scheme() {
         "https" if url.host_str().is_some() => Ok(url),
         "http" if is_loopback => Ok(url),
-        _ => Err("must be https (http on 127.0.0.1 alone)".to_owned()),
+        _ => Err("must be https (http is allowed only on loopback)".to_owned()),
     }
 }

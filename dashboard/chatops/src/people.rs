@@ -11,7 +11,7 @@ use std::fmt;
 pub enum Role {
     /// Approve and deny.
     Approver,
-    /// Look.
+    /// May only view messages.
     #[default]
     Viewer,
 }
@@ -85,10 +85,10 @@ impl ApproverName {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotAnApprover {
     /// The account is not mapped to a person.
-    #[error("this Slack account is not mapped to a person; ask whoever keeps picket's settings to add it under `slack.people`")]
+    #[error("this Slack account is not mapped to a person; ask your Picket administrator to add it to `slack.people`")]
     Unknown,
     /// The person has the role `viewer`.
-    #[error("{0} may look and not decide: the role is `viewer`")]
+    #[error("{0} cannot approve or deny with the role `viewer`")]
     Viewer(PersonName),
 }
 
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_and_names_are_plain() {
+    fn rejects_invalid_ids_and_names() {
         for bad in ["", "U", "B123", "U12ab", "U1\n2", "U<!here>"] {
             assert!(SlackUser::new(bad).is_err(), "{bad}");
         }

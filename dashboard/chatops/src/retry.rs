@@ -12,16 +12,16 @@ pub struct Backoff {
 }
 
 /// If the receiver requests a longer delay than this, the call fails and its caller decides.
-const ASKED_MAX_MS: u64 = 60_000;
+const RETRY_AFTER_MAX_MS: u64 = 60_000;
 
 impl Backoff {
     /// Returns the delay after `tried` failed attempts (at least 1), in milliseconds. Returns
-    /// `None` after the last attempt, or if the receiver requests more than a minute. `asked_ms`
+    /// `None` after the last attempt, or if the receiver requests more than a minute. `requested_ms`
     /// is the requested delay (`Retry-After`); the result is never shorter. `draw` is a random
     /// number between 0 and 1.
     #[must_use]
-    pub fn wait_ms(&self, tried: u32, asked_ms: Option<u64>, draw: f64) -> Option<u64> {
-        if tried >= self.attempts || asked_ms.is_some_and(|asked| asked > ASKED_MAX_MS) {
+    pub fn wait_ms(&self, tried: u32, requested_ms: Option<u64>, draw: f64) -> Option<u64> {
+        if tried >= self.attempts || requested_ms.is_some_and(|asked| asked > RETRY_AFTER_MAX_MS) {
             return None;
         }
         let draw = if draw.is_finite() { draw.clamp(0.0, 1.0) } else { 1.0 };
@@ -29,7 +29,7 @@ impl Backoff {
         let half = step / 2;
         let jitter = (half as f64 * draw) as u64;
         // Add jitter to a requested delay, because many clients may receive the same value.
-        Some(asked_ms.map_or(step - half + jitter, |asked| asked.saturating_add(jitter)))
+        Some(requested_ms.map_or(step - half + jitter, |asked| asked.saturating_add(jitter)))
     }
 }
 
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_is_kept_and_too_long_is_handed_on() {
+    fn honours_retry_after_up_to_a_minute() {
         assert!(BACKOFF.wait_ms(1, Some(30_000), 0.0).unwrap() >= 30_000);
         assert_eq!(BACKOFF.wait_ms(1, Some(61_000), 0.0), None);
         assert_eq!([retry_after_ms(Some("7")), retry_after_ms(Some("x")), retry_after_ms(None)], [Some(7000), None, None]);

@@ -47,7 +47,7 @@ impl Secret {
         let mut bytes = Vec::new();
         std::fs::File::open(path).map_err(unavailable)?.take(BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unavailable)?;
         if bytes.len() as u64 > BYTES_MAX {
-            return Err(refused("it is longer than 4096 bytes: name the file that holds the token alone"));
+            return Err(refused("it is longer than 4096 bytes; the file must contain only the token"));
         }
         let text = picket_token_file::text::decode(&bytes).map_err(|why| refused(&format!("it {why}")))?;
         let text = text.trim();
@@ -55,7 +55,7 @@ impl Secret {
             return Err(refused("it is empty"));
         }
         if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
-            return Err(refused("it holds more than one word: it must hold the token alone"));
+            return Err(refused("it contains more than one word; the file must contain only the token"));
         }
         Ok(Self(text.to_owned()))
     }

@@ -3,20 +3,20 @@
 use crate::Clock;
 use crate::answers::alertmanager::Alertmanager;
 use crate::answers::answerer::{Answerer, Pace};
-use crate::answers::given::Given;
-use crate::answers::grafana::GrafanaNotes;
+use crate::answers::answer_log::AnswerLog;
+use crate::answers::grafana::GrafanaAnnotations;
 use crate::answers::settings::AnswerSettings;
 use crate::answers::silence::{ServiceOf, SilenceProposals, Silences};
 use crate::answers::silence_requests::{SignerOf, SilenceRequests};
 use crate::answers::thread::ThreadReplies;
 use crate::approver::Approver;
-use crate::bridge::board::Board;
+use crate::bridge::entry_cache::EntryCache;
 use crate::bridge::decide::Channel;
 use crate::bridge::follow::Follower;
-use crate::bridge::lane::{Deliver, LANE_MAX, Lane};
-use crate::bridge::parts::StateTeller;
+use crate::bridge::queue::{Deliver, QUEUE_MAX, ChannelQueue};
+use crate::bridge::parts::HealthNotifier;
 use crate::bridge::problems::ProblemsView;
-use crate::bridge::seen::Store;
+use crate::bridge::sent_log::Store;
 use crate::bridge::worker::{Pauses, Worker};
 use crate::dashboard_link::Dashboard;
 use crate::http::Http;
@@ -24,14 +24,14 @@ use crate::pagerduty::delivery::PagerDutyDelivery;
 use crate::retry::Backoff;
 use crate::secret::Secret;
 use crate::settings::{ChatOpsSettings, SlackSettings};
-use crate::slack::answered::Answered;
+use crate::slack::press_log::PressLog;
 use crate::slack::button::ButtonKey;
-use crate::slack::client::{SlackClient, Way};
+use crate::slack::client::{SlackClient, Transport};
 use crate::slack::delivery::SlackDelivery;
-use crate::slack::interaction::Expected;
-use crate::slack::press::{APPROVE_BACKOFF, APPROVE_DEADLINE, Desk, Presses};
+use crate::slack::interaction::AllowedSource;
+use crate::slack::press::{APPROVE_BACKOFF, APPROVE_DEADLINE, PressHandler, PressLimiter};
 use crate::slack::response_url::ResponseOrigin;
-use crate::slack::routes::{self, Bounds};
+use crate::slack::routes::{self, RequestLimits};
 use crate::teams::delivery::TeamsDelivery;
 use picket_core::ids::ClusterName;
 use picket_core::parts::PartsView;
@@ -60,13 +60,13 @@ const FOLLOW_BACKOFF: Backoff = Backoff { base_ms: 500, cap_ms: 10_000, attempts
 pub struct ChatOps<A> {
     store: Arc<Store>,
     parts_store: Arc<Store>,
-    board: Arc<Board>,
-    lanes: Vec<Arc<Lane>>,
+    entry_cache: Arc<EntryCache>,
+    queues: Vec<Arc<ChannelQueue>>,
     workers: JoinSet<()>,
     clock: Clock,
     server: Option<Server<A>>,
     parts: PartsView,
-    patience: Duration,
+    grace_period: Duration,
     problems: ProblemsView,
     reporter: Arc<dyn WorkReporter>,
     answers: Answers,
@@ -74,8 +74,8 @@ pub struct ChatOps<A> {
 
 /// The data and clients that are needed to answer alerts.
 struct Answers {
-    given: Arc<Given>,
-    grafana: Option<GrafanaNotes>,
+    answer_log: Arc<AnswerLog>,
+    grafana: Option<GrafanaAnnotations>,
     thread: Option<ThreadReplies>,
     silences: Arc<Silences>,
     has_silences: bool,
@@ -90,9 +90,9 @@ impl Answers {
         for one in &settings.silences {
             servers.insert(ClusterName::from(one.cluster.as_str()), Alertmanager::new(http.clone(), one)?);
         }
-        let grafana = (!settings.grafana.url.is_empty()).then(|| GrafanaNotes::new(http.clone(), &settings.grafana)).transpose()?;
+        let grafana = (!settings.grafana.url.is_empty()).then(|| GrafanaAnnotations::new(http.clone(), &settings.grafana)).transpose()?;
         Ok(Self {
-            given: Arc::new(Given::open(folder.join("answered.json"))?),
+            answer_log: Arc::new(AnswerLog::open(folder.join("answered.json"))?),
             grafana,
             thread: None,
             has_silences: !servers.is_empty(),
@@ -105,7 +105,7 @@ impl Answers {
 }
 
 /// Dependencies of the answers to alerts.
-pub struct Answering<B> {
+pub struct AnswerContext<B> {
     /// Provides the incidents.
     pub bus: B,
     /// Returns the service of an alert.
@@ -117,7 +117,7 @@ pub struct Answering<B> {
 
 struct Server<A> {
     listener: TcpListener,
-    desk: Arc<Desk<A>>,
+    handler: Arc<PressHandler<A>>,
 }
 
 /// The two clocks of a run.
@@ -148,13 +148,13 @@ impl<A: Approver> ChatOps<A> {
         let mut chat = Self {
             store: Arc::new(Store::open(folder.join("told.json"))?),
             parts_store: Arc::new(Store::open(folder.join("told-of-parts.json"))?),
-            board: Arc::default(),
-            lanes: Vec::new(),
+            entry_cache: Arc::default(),
+            queues: Vec::new(),
             workers: JoinSet::new(),
             clock: clocks.run.clone(),
             server: None,
             parts: Arc::new(Vec::new),
-            patience: Duration::ZERO,
+            grace_period: Duration::ZERO,
             problems: Arc::new(Vec::new),
             reporter: Arc::new(()),
             answers: Answers::open(&settings.answers, folder, &http, &dashboard, &clocks.wall)?,
@@ -170,34 +170,34 @@ impl<A: Approver> ChatOps<A> {
         if let Some((client, _)) = chat.answers.slack.as_ref().filter(|_| !settings.answers.thread_in.is_empty()) {
             chat.answers.thread = Some(ThreadReplies::new(client.clone(), &settings.answers.thread_in, chat.answers.dashboard.clone()));
         }
-        let channels: Vec<Channel> = chat.lanes.iter().map(|lane| lane.channel()).collect();
-        chat.store.change(|seen| seen.keep(&channels))?;
-        chat.parts_store.change(|seen| seen.keep(&channels))?;
+        let channels: Vec<Channel> = chat.queues.iter().map(|queue| queue.channel()).collect();
+        chat.store.change(|sent_log| sent_log.retain_channels(&channels))?;
+        chat.parts_store.change(|sent_log| sent_log.retain_channels(&channels))?;
         Ok(chat)
     }
 
-    /// Also reports components of the mesh that have had a problem for `patience`.
+    /// Also reports components of the mesh that have had a problem for `grace_period`.
     #[must_use]
-    pub fn telling_of(self, parts: PartsView, patience: Duration) -> Self {
-        Self { parts, patience, ..self }
+    pub fn with_parts(self, parts: PartsView, grace_period: Duration) -> Self {
+        Self { parts, grace_period, ..self }
     }
 
     /// Also reports these problems of workloads, and when they are over.
     #[must_use]
-    pub fn telling_of_problems(self, problems: ProblemsView) -> Self {
+    pub fn with_problems(self, problems: ProblemsView) -> Self {
         Self { problems, ..self }
     }
 
     /// Starts to answer alerts, as configured. Needs a Tokio runtime.
     #[must_use]
-    pub fn answering<B: Bus + Clone + 'static>(mut self, with: Answering<B>) -> Self {
-        let Answering { bus, service_of, signer_of, pace } = with;
-        let Answers { given, grafana, thread, silences, has_silences, slack, dashboard, wall } = &mut self.answers;
+    pub fn answering<B: Bus + Clone + 'static>(mut self, with: AnswerContext<B>) -> Self {
+        let AnswerContext { bus, service_of, signer_of, pace } = with;
+        let Answers { answer_log, grafana, thread, silences, has_silences, slack, dashboard, wall } = &mut self.answers;
         if let Some(grafana) = grafana.take() {
-            self.workers.spawn(Answerer::new(bus.clone(), grafana, given.clone(), pace).run());
+            self.workers.spawn(Answerer::new(bus.clone(), grafana, answer_log.clone(), pace).run());
         }
         if let Some(thread) = thread.take() {
-            self.workers.spawn(Answerer::new(bus.clone(), thread, given.clone(), pace).run());
+            self.workers.spawn(Answerer::new(bus.clone(), thread, answer_log.clone(), pace).run());
         }
         if *has_silences {
             let (silences, clock) = (silences.clone(), self.clock.clone());
@@ -205,7 +205,7 @@ impl<A: Approver> ChatOps<A> {
             let proposals =
                 SilenceProposals { bus: bus.clone(), silences, service_of, slack: slack.take(), dashboard: dashboard.clone(), clock };
             self.workers.spawn(requests.run());
-            self.workers.spawn(Answerer::new(bus, proposals, given.clone(), pace).run());
+            self.workers.spawn(Answerer::new(bus, proposals, answer_log.clone(), pace).run());
         }
         self
     }
@@ -225,44 +225,44 @@ impl<A: Approver> ChatOps<A> {
         approver: A,
         clocks: &Clocks,
     ) -> PortResult<()> {
-        let way = if !slack.bot_token_file.is_empty() {
+        let transport = if !slack.bot_token_file.is_empty() {
             let file = TokenFile::open(&slack.bot_token_file);
             let token = file.map_err(|e| PortError::Refused { what: "chatops.slack.bot_token_file".into(), why: e.to_string() })?;
-            Way::bot(token, &slack.channel, &slack.api_url)?
+            Transport::bot(token, &slack.channel, &slack.api_url)?
         } else if !slack.webhook.is_empty() {
-            Way::webhook(&slack.webhook)?
+            Transport::webhook(&slack.webhook)?
         } else {
             return Ok(());
         };
-        let client = Arc::new(SlackClient::new(http.clone(), way));
+        let client = Arc::new(SlackClient::new(http.clone(), transport));
         let mut key = None;
         if !slack.listen.is_empty() {
-            let seal = ButtonKey::read_or_make(&folder.join("button.key"), &rand::random())?;
+            let seal = ButtonKey::read_or_create(&folder.join("button.key"), &rand::random())?;
             key = Some(seal.clone());
             let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
             let origin = ResponseOrigin::new(&slack.response_origin)
                 .map_err(|why| PortError::Refused { what: "chatops.slack.response_origin".into(), why })?;
-            let desk = Desk {
+            let handler = PressHandler {
                 signing: Secret::read(Path::new(&slack.signing_secret_file))?,
                 key: seal,
                 directory: slack.directory(),
                 approver,
                 client: client.clone(),
-                board: self.board.clone(),
-                expected: Expected { team: some(&slack.team), app: some(&slack.app), origin },
+                entry_cache: self.entry_cache.clone(),
+                expected: AllowedSource { team: some(&slack.team), app: some(&slack.app), origin },
                 dashboard: dashboard.clone(),
                 clock: clocks.run.clone(),
                 wall: clocks.wall.clone(),
                 approve_deadline: APPROVE_DEADLINE,
                 backoff: APPROVE_BACKOFF,
-                answered: Mutex::new(Answered::default()),
-                presses: Presses::new(PRESSES_MAX),
+                answered: Mutex::new(PressLog::default()),
+                presses: PressLimiter::new(PRESSES_MAX),
                 silences: self.answers.silences.clone(),
             };
             let unavailable =
                 |e: std::io::Error| PortError::Unavailable { what: format!("chatops.slack.listen {}", slack.listen), why: e.to_string() };
             let listener = TcpListener::bind(&slack.listen).await.map_err(unavailable)?;
-            self.server = Some(Server { listener, desk: Arc::new(desk) });
+            self.server = Some(Server { listener, handler: Arc::new(handler) });
         }
         self.answers.slack = Some((client.clone(), key.clone()));
         self.add(SlackDelivery { client, key, dashboard: dashboard.clone(), clock: clocks.run.clone() });
@@ -270,10 +270,10 @@ impl<A: Approver> ChatOps<A> {
     }
 
     fn add<D: Deliver>(&mut self, deliver: D) {
-        let lane = Arc::new(Lane::new(deliver.channel(), LANE_MAX));
-        self.lanes.push(lane.clone());
+        let queue = Arc::new(ChannelQueue::new(deliver.channel(), QUEUE_MAX));
+        self.queues.push(queue.clone());
         let (store, parts) = (self.store.clone(), self.parts_store.clone());
-        let worker = Worker { deliver, lane, store, parts, clock: self.clock.clone(), pauses: Pauses::default() };
+        let worker = Worker { deliver, queue, store, parts, clock: self.clock.clone(), pauses: Pauses::default() };
         self.workers.spawn(worker.run());
     }
 
@@ -289,55 +289,55 @@ impl<A: Approver> ChatOps<A> {
     /// # Errors
     /// Returns an error if the listener fails or a channel's worker ends.
     pub async fn run<C: Coordinator>(self, coordinator: C, shutdown: impl Future<Output = ()> + Send) -> PortResult<()> {
-        let Self { store, parts_store, board, lanes, mut workers, clock, server, parts, patience, problems, reporter, .. } = self;
-        let teller = StateTeller { parts, patience, problems, store: parts_store, lanes: lanes.clone() };
-        let presses = server.as_ref().map(|server| server.desk.clone());
+        let Self { store, parts_store, entry_cache, queues, mut workers, clock, server, parts, grace_period, problems, reporter, .. } = self;
+        let notifier = HealthNotifier { parts, grace_period, problems, store: parts_store, queues: queues.clone() };
+        let presses = server.as_ref().map(|server| server.handler.clone());
         let served = async {
             match server {
                 None => std::future::pending().await,
-                Some(Server { listener, desk }) => {
-                    let router = routes::router(desk, Bounds::default());
+                Some(Server { listener, handler }) => {
+                    let router = routes::router(handler, RequestLimits::default());
                     axum::serve(listener, router.into_make_service_with_connect_info::<SocketAddr>()).await
                 }
             }
         };
-        let followed = follow(Follower::new(coordinator, board, store, lanes.clone(), clock), &lanes, &*reporter);
+        let followed = follow(Follower::new(coordinator, entry_cache, store, queues.clone(), clock), &queues, &*reporter);
         let broken = |what: &str, why: String| PortError::Unavailable { what: what.to_owned(), why };
         let ended = tokio::select! {
             () = shutdown => Ok(()),
             () = followed => Ok(()),
-            () = teller.run() => Ok(()),
+            () = notifier.run() => Ok(()),
             served = served => Err(broken("the listener for Slack's presses", served.err().map_or_else(|| "it ended".into(), |e| e.to_string()))),
-            dead = died(&mut workers) => Err(broken("a channel", dead)),
+            dead = worker_exit(&mut workers) => Err(broken("a channel", dead)),
         };
-        if let Some(desk) = presses {
-            desk.presses.ended(END_DEADLINE).await;
+        if let Some(handler) = presses {
+            handler.presses.wait_idle(END_DEADLINE).await;
         }
         ended
     }
 }
 
-async fn follow<C: Coordinator>(mut follower: Follower<C>, lanes: &[Arc<Lane>], reporter: &dyn WorkReporter) {
+async fn follow<C: Coordinator>(mut follower: Follower<C>, queues: &[Arc<ChannelQueue>], reporter: &dyn WorkReporter) {
     let mut failures = 0_u32;
     loop {
         let followed = follower.step().await;
         // Following the ledger is a success only if the messages can be sent too.
-        let trouble = lanes.iter().find_map(|lane| lane.trouble());
-        reporter.stepped(followed.as_ref().copied().and_then(|()| trouble.as_ref().map_or(Ok(()), Err)));
+        let last_error = queues.iter().find_map(|queue| queue.last_error());
+        reporter.stepped(followed.as_ref().copied().and_then(|()| last_error.as_ref().map_or(Ok(()), Err)));
         let Err(error) = followed else {
             failures = 0;
             continue;
         };
         failures = failures.saturating_add(1);
         metrics::counter!("picket_chatops_rounds_failed_total").increment(1);
-        tracing::warn!(%error, failures, "the ledger could not be followed; nothing is lost, it is tried again");
+        tracing::warn!(%error, failures, "cannot follow the ledger; retrying from the same revision");
         let wait_ms = FOLLOW_BACKOFF.wait_ms(failures, None, rand::random()).unwrap_or(FOLLOW_BACKOFF.cap_ms);
         tokio::time::sleep(Duration::from_millis(wait_ms)).await;
     }
 }
 
 /// Waits until a worker ends, which should never happen.
-async fn died(workers: &mut JoinSet<()>) -> String {
+async fn worker_exit(workers: &mut JoinSet<()>) -> String {
     match workers.join_next().await {
         None => std::future::pending().await,
         Some(Ok(())) => "its worker ended".to_owned(),

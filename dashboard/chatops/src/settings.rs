@@ -2,7 +2,7 @@
 
 use crate::answers::settings::{AnswerSettings, server_url};
 use crate::dashboard_link::Dashboard;
-use crate::http::outside_url;
+use crate::http::parse_secure_url;
 use crate::people::{Directory, PersonName, Role, SlackUser};
 use crate::secret::Secret;
 use picket_core::config::Problem;
@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-/// Chat and paging. All of it may be left out: then nothing is sent, and approvals are on the dashboard and the command line.
+/// Chat and paging. All keys are optional. Without them, Picket sends nothing, and you approve on the dashboard or the command line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ChatOpsSettings {
-    /// Slack: messages, and buttons that decide.
+    /// Slack: messages with buttons to approve and deny.
     pub slack: SlackSettings,
     /// Microsoft Teams: messages, one-way.
     pub teams: TeamsSettings,
@@ -23,7 +23,7 @@ pub struct ChatOpsSettings {
     pub pagerduty: PagerDutySettings,
     /// Answers to alerts, each off until it is configured.
     pub answers: AnswerSettings,
-    /// The dashboard's address, for links; empty for no links (not with Teams, whose only button is the link).
+    /// The dashboard's URL, for links in messages. Empty disables links. Required with Teams, whose only button is this link.
     pub dashboard_url: String,
 }
 
@@ -31,9 +31,9 @@ pub struct ChatOpsSettings {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SlackSettings {
-    /// Incoming webhook; empty for none. Its address is its secret. A webhook cannot change what it posted: a decision is a message of its own.
+    /// URL of an incoming webhook, which is a secret; empty for none. A webhook cannot update messages, so each decision is posted as a new message.
     pub webhook: Secret,
-    /// File with the bot token (`xoxb-…`, scope `chat:write`); empty for none. Goes before the webhook: messages are updated in place.
+    /// File with the bot token (`xoxb-…`, scope `chat:write`); empty for none. Takes precedence over the webhook. A bot updates its messages in place.
     pub bot_token_file: String,
     /// Channel id (`C…`) that the bot posts to; needed with `bot_token_file`.
     pub channel: String,
@@ -41,15 +41,15 @@ pub struct SlackSettings {
     pub signing_secret_file: String,
     /// `IP:PORT` where Slack's button presses arrive (`POST /slack/interactions`); empty for messages without buttons.
     pub listen: String,
-    /// Workspace id (`T…`) that presses must come from; empty to take any that carries the signature.
+    /// Workspace id (`T…`) that button presses must come from. Empty accepts any workspace if the signature is valid.
     pub team: String,
-    /// App id (`A…`) that presses must come from; empty to take any that carries the signature.
+    /// App id (`A…`) that button presses must come from. Empty accepts any app if the signature is valid.
     pub app: String,
-    /// Who is who. An account that is not here decides nothing.
+    /// Maps Slack accounts to people. Accounts that are not listed cannot approve or deny.
     pub people: Vec<PersonSettings>,
-    /// Slack's Web API.
+    /// Base URL of Slack's Web API.
     pub api_url: String,
-    /// Where answers to presses may be sent: scheme, host and, when not the usual one, port.
+    /// The only origin (scheme, host and optional port) to which Picket sends responses to button presses.
     pub response_origin: String,
 }
 
@@ -70,7 +70,7 @@ impl Default for SlackSettings {
     }
 }
 
-/// A Slack account and the person it stands for.
+/// A Slack account and the person who owns it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PersonSettings {
@@ -96,7 +96,7 @@ pub struct TeamsSettings {
 pub struct PagerDutySettings {
     /// File with the integration key of an Events API v2 integration (32 characters); empty for none.
     pub routing_key_file: String,
-    /// Where events go; `https://events.eu.pagerduty.com/v2/enqueue` for accounts of the EU region.
+    /// URL of the Events API. Accounts in the EU region use `https://events.eu.pagerduty.com/v2/enqueue`.
     pub url: String,
 }
 
@@ -114,39 +114,39 @@ impl ChatOpsSettings {
     /// `orchestration.chatops`.
     #[must_use]
     pub fn problems(&self, at: &str) -> Vec<Problem> {
-        let mut found = Found { at, problems: Vec::new() };
-        self.slack.check(&mut found);
-        found.url("teams.webhook", self.teams.webhook.expose());
-        found.url("pagerduty.url", &self.pagerduty.url);
-        found.must(!self.pagerduty.url.is_empty(), "pagerduty.url", "must not be empty; leave it out for PagerDuty's own");
+        let mut validator = Validator { at, problems: Vec::new() };
+        self.slack.check(&mut validator);
+        validator.url("teams.webhook", self.teams.webhook.expose());
+        validator.url("pagerduty.url", &self.pagerduty.url);
+        validator.require(!self.pagerduty.url.is_empty(), "pagerduty.url", "must not be empty; omit it to use the default");
         if let Err(why) = Dashboard::new(&self.dashboard_url) {
-            found.must(false, "dashboard_url", &why);
+            validator.require(false, "dashboard_url", &why);
         }
-        found.must(
+        validator.require(
             self.teams.webhook.is_empty() || !self.dashboard_url.is_empty(),
             "dashboard_url",
-            "is needed with Teams: the card's button leads there",
+            "is needed with Teams: the card's button links to it",
         );
-        self.check_answers(&mut found);
-        found.problems
+        self.check_answers(&mut validator);
+        validator.problems
     }
 
-    fn check_answers(&self, found: &mut Found<'_>) {
+    fn check_answers(&self, validator: &mut Validator<'_>) {
         let AnswerSettings { grafana, thread_in, silences } = &self.answers;
-        found.server("answers.grafana.url", &grafana.url, true);
+        validator.server("answers.grafana.url", &grafana.url, true);
         let has_token = grafana.url.is_empty() || !grafana.token_file.is_empty();
-        found.must(has_token, "answers.grafana.token_file", "is needed with `url`: annotations are written with a token");
-        found.must(thread_in.is_empty() || is_id(thread_in, &['C', 'G']), "answers.thread_in", "must be a channel id such as C012AB3CD");
+        validator.require(has_token, "answers.grafana.token_file", "is needed with `url`: annotations are written with a token");
+        validator.require(thread_in.is_empty() || is_id(thread_in, &['C', 'G']), "answers.thread_in", "must be a channel id such as C012AB3CD");
         let has_bot = thread_in.is_empty() || !self.slack.bot_token_file.is_empty();
-        found.must(has_bot, "slack.bot_token_file", "is needed with `answers.thread_in`: a webhook cannot find the alert's message");
+        validator.require(has_bot, "slack.bot_token_file", "is needed with `answers.thread_in`: a webhook cannot find the alert's message");
         let mut clusters = BTreeSet::new();
         for (line, one) in silences.iter().enumerate() {
             let at = |key: &str| format!("answers.silences[{line}].{key}");
-            found.must(!one.cluster.is_empty(), &at("cluster"), "must name a cluster of `mesh.clusters`");
-            found.must(clusters.insert(&one.cluster), &at("cluster"), "stands in another entry already");
-            found.must(!one.url.is_empty(), &at("url"), "must name the cluster's Alertmanager");
-            found.server(&at("url"), &one.url, !one.token_file.is_empty());
-            found.must((1..=7 * 24 * 60).contains(&one.minutes), &at("minutes"), "must be between 1 and 10080, a week");
+            validator.require(!one.cluster.is_empty(), &at("cluster"), "must name a cluster of `mesh.clusters`");
+            validator.require(clusters.insert(&one.cluster), &at("cluster"), "is already used by another entry");
+            validator.require(!one.url.is_empty(), &at("url"), "must name the cluster's Alertmanager");
+            validator.server(&at("url"), &one.url, !one.token_file.is_empty());
+            validator.require((1..=7 * 24 * 60).contains(&one.minutes), &at("minutes"), "must be between 1 and 10080, a week");
         }
     }
 
@@ -172,40 +172,40 @@ impl SlackSettings {
         Directory::new(self.people.iter().filter_map(read))
     }
 
-    fn check(&self, found: &mut Found<'_>) {
-        found.url("slack.webhook", self.webhook.expose());
-        found.url("slack.api_url", &self.api_url);
-        found.url("slack.response_origin", &self.response_origin);
-        found.must(!self.response_origin.is_empty(), "slack.response_origin", "must not be empty; leave it out for Slack's own");
-        found.must(self.api_url.ends_with('/'), "slack.api_url", "must end with `/`; leave it out for Slack's own");
-        found.must(
+    fn check(&self, validator: &mut Validator<'_>) {
+        validator.url("slack.webhook", self.webhook.expose());
+        validator.url("slack.api_url", &self.api_url);
+        validator.url("slack.response_origin", &self.response_origin);
+        validator.require(!self.response_origin.is_empty(), "slack.response_origin", "must not be empty; omit it to use the default");
+        validator.require(self.api_url.ends_with('/'), "slack.api_url", "must end with `/`; omit it to use the default");
+        validator.require(
             self.bot_token_file.is_empty() || is_id(&self.channel, &['C', 'G']),
             "slack.channel",
             "must be a channel id such as C012AB3CD when there is a bot token",
         );
-        found.must(self.team.is_empty() || is_id(&self.team, &['T']), "slack.team", "is not a workspace id such as T012AB3CD");
-        found.must(self.app.is_empty() || is_id(&self.app, &['A']), "slack.app", "is not an app id such as A012AB3CD");
+        validator.require(self.team.is_empty() || is_id(&self.team, &['T']), "slack.team", "is not a workspace id such as T012AB3CD");
+        validator.require(self.app.is_empty() || is_id(&self.app, &['A']), "slack.app", "is not an app id such as A012AB3CD");
         if !self.listen.is_empty() {
-            found.must(self.listen.parse::<SocketAddr>().is_ok(), "slack.listen", "is not IP:PORT");
-            found.must(self.posts(), "slack.listen", "needs `webhook` or `bot_token_file`: without messages there are no buttons");
-            found.must(
+            validator.require(self.listen.parse::<SocketAddr>().is_ok(), "slack.listen", "is not IP:PORT");
+            validator.require(self.posts(), "slack.listen", "needs `webhook` or `bot_token_file`: without messages there are no buttons");
+            validator.require(
                 !self.signing_secret_file.is_empty(),
                 "slack.signing_secret_file",
-                "is needed with `listen`: presses are checked by it",
+                "is needed with `listen` to verify button presses",
             );
             let approvers = self.people.iter().filter(|p| p.role == Role::Approver).count();
-            found.must(approvers > 0, "slack.people", "needs an approver when there are buttons");
+            validator.require(approvers > 0, "slack.people", "needs an approver when there are buttons");
         }
-        found.must(self.people.len() <= PEOPLE_MAX, "slack.people", "has more than 1000 lines");
+        validator.require(self.people.len() <= PEOPLE_MAX, "slack.people", "has more than 1000 entries");
         let mut accounts = BTreeSet::new();
         for (line, one) in self.people.iter().take(PEOPLE_MAX).enumerate() {
             if let Err(why) = SlackUser::new(&one.slack) {
-                found.must(false, &format!("slack.people[{line}].slack"), &why);
+                validator.require(false, &format!("slack.people[{line}].slack"), &why);
             }
             if let Err(why) = PersonName::new(&one.person) {
-                found.must(false, &format!("slack.people[{line}].person"), &why);
+                validator.require(false, &format!("slack.people[{line}].person"), &why);
             }
-            found.must(accounts.insert(&one.slack), &format!("slack.people[{line}].slack"), "stands in another line already");
+            validator.require(accounts.insert(&one.slack), &format!("slack.people[{line}].slack"), "is already used by another entry");
         }
     }
 }
@@ -214,13 +214,13 @@ fn is_id(text: &str, first: &[char]) -> bool {
     (3..=32).contains(&text.len()) && text.starts_with(first) && text.bytes().all(|b| b.is_ascii_uppercase() || b.is_ascii_digit())
 }
 
-struct Found<'a> {
+struct Validator<'a> {
     at: &'a str,
     problems: Vec<Problem>,
 }
 
-impl Found<'_> {
-    fn must(&mut self, holds: bool, key: &str, why: &str) {
+impl Validator<'_> {
+    fn require(&mut self, holds: bool, key: &str, why: &str) {
         if !holds {
             self.problems.push(Problem { key: format!("{}.{key}", self.at), why: why.to_owned() });
         }
@@ -230,15 +230,15 @@ impl Found<'_> {
         if let Err(why) = server_url(text, has_token)
             && !text.is_empty()
         {
-            self.must(false, key, &why);
+            self.require(false, key, &why);
         }
     }
 
     fn url(&mut self, key: &str, text: &str) {
-        if let Err(why) = outside_url(text)
+        if let Err(why) = parse_secure_url(text)
             && !text.is_empty()
         {
-            self.must(false, key, &why);
+            self.require(false, key, &why);
         }
     }
 }
@@ -274,7 +274,7 @@ dashboard_url: https://picket.example
     }
 
     #[test]
-    fn a_whole_file_reads_and_hides_its_secrets() {
+    fn parses_full_file_and_hides_secrets() {
         let settings = read(WHOLE);
         assert_eq!(settings.problems("chatops"), []);
         assert!(!settings.is_off() && ChatOpsSettings::default().is_off());
@@ -285,13 +285,13 @@ dashboard_url: https://picket.example
     }
 
     #[test]
-    fn the_default_is_off_and_sound() {
+    fn default_is_valid_and_disabled() {
         assert_eq!(ChatOpsSettings::default().problems("chatops"), []);
         assert_eq!(read("{}"), ChatOpsSettings::default());
     }
 
     #[test]
-    fn what_is_wrong_is_named_by_its_key() {
+    fn problems_name_their_keys() {
         assert!(serde_saphyr::from_str::<ChatOpsSettings>("slak: {}").is_err());
         assert_eq!(keys("slack: { webhook: 'http://hooks.slack.com/x' }"), ["chatops.slack.webhook"]);
         assert_eq!(keys("slack: { bot_token_file: /x }"), ["chatops.slack.channel"]);
@@ -327,7 +327,7 @@ dashboard_url: https://picket.example
 
     proptest! {
         #[test]
-        fn no_text_at_all_is_a_panic(text in "\\PC{0,300}", bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_input_never_panics(text in "\\PC{0,300}", bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             for text in [text.clone(), format!("slack: {{ listen: '{text}', webhook: '{text}' }}"), String::from_utf8_lossy(&bytes).into_owned()] {
                 if let Ok(settings) = serde_saphyr::from_str::<ChatOpsSettings>(&text) {
                     let _ = settings.problems("chatops");

@@ -1,7 +1,7 @@
 //! The content of a message about an entry, independent of the chat. All texts are
 //! shortened and contain no markup.
 
-use crate::bridge::decide::Say;
+use crate::bridge::decide::MessageKind;
 use crate::bridge::problems::Problem;
 use crate::text::clean;
 use crate::words;
@@ -40,21 +40,21 @@ pub struct Summary {
     /// The deadline of the question, in coordinator time.
     pub until: Option<Timestamp>,
     /// The entry, the proposing agent, and the incident.
-    pub foot: String,
+    pub footer: String,
 }
 
 impl Summary {
-    /// Creates the content of the message `say` about an entry. `now` is the run clock.
+    /// Creates the content of the message `send` about an entry. `now` is the run clock.
     #[must_use]
-    pub fn of(say: Say, entry: &LedgerEntry, now: Timestamp) -> Self {
-        match say {
-            Say::Ask => asking(entry, now),
-            Say::AskedAgain => {
-                Self { title: titled("Asked again below", entry), body: String::new(), facts: Vec::new(), until: None, foot: foot(entry) }
+    pub fn of(kind: MessageKind, entry: &LedgerEntry, now: Timestamp) -> Self {
+        match kind {
+            MessageKind::Ask => approval_request(entry, now),
+            MessageKind::AskedAgain => {
+                Self { title: titled("Asked again below", entry), body: String::new(), facts: Vec::new(), until: None, footer: footer(entry) }
             }
-            Say::Page | Say::Raise => paging(entry),
-            Say::Answered | Say::Over | Say::Resolve => answered(entry),
-            Say::Gone => Self::gone(&entry.id),
+            MessageKind::Page | MessageKind::Raise => paging(entry),
+            MessageKind::Answered | MessageKind::Over | MessageKind::Resolve => answered(entry),
+            MessageKind::Gone => Self::gone(&entry.id),
         }
     }
 
@@ -66,8 +66,8 @@ impl Summary {
             Standing::Working => "works again",
             Standing::Failing => "is failing",
             Standing::Silent => "is silent",
-            Standing::Unheard => "has not been heard",
-            Standing::Unknown => "cannot be heard",
+            Standing::Unheard => "has not reported yet",
+            Standing::Unknown => "is in an unknown state",
         };
         let mut facts = Vec::new();
         let mut body = String::new();
@@ -76,13 +76,13 @@ impl Summary {
             facts.extend(state.succeeded_at.map(|at| ("Last success", words::time_of_day(at))));
             facts.extend(state.failure.as_ref().map(|failure| ("Last error", clean(&failure.why, FACT_CHARS_MAX))));
         }
-        let foot = "`picket doctor` looks at every part and says what to do".to_owned();
+        let footer = "`picket doctor` checks every component and suggests fixes".to_owned();
         Self {
             title: clean(&format!("Picket: {title} {how}"), TITLE_CHARS_MAX),
             body: clean(&body, BODY_CHARS_MAX),
             facts,
             until: None,
-            foot,
+            footer,
         }
     }
 
@@ -90,48 +90,48 @@ impl Summary {
     #[must_use]
     pub fn problem(problem: &Problem) -> Self {
         let name = clean(&problem.workload.to_string(), NAME_CHARS_MAX);
-        let foot = clean(&format!("incident {}", problem.incident), NAME_CHARS_MAX);
+        let footer = clean(&format!("incident {}", problem.incident), NAME_CHARS_MAX);
         if problem.is_over {
-            let title = clean(&format!("Over: {name} works again"), TITLE_CHARS_MAX);
-            return Self { title, body: String::new(), facts: Vec::new(), until: None, foot };
+            let title = clean(&format!("Resolved: {name} works again"), TITLE_CHARS_MAX);
+            return Self { title, body: String::new(), facts: Vec::new(), until: None, footer };
         }
         let title = clean(&format!("{}: {name} is broken", problem.severity), TITLE_CHARS_MAX);
         let facts = vec![("Next", clean(&problem.next_step, FACT_CHARS_MAX)), ("Since", words::time_of_day(problem.since))];
-        Self { title, body: clean(&problem.summary, BODY_CHARS_MAX), facts, until: None, foot }
+        Self { title, body: clean(&problem.summary, BODY_CHARS_MAX), facts, until: None, footer }
     }
 
     /// Creates the content for an entry that the ledger no longer contains.
     #[must_use]
     pub fn gone(id: &EntryId) -> Self {
         Self {
-            title: format!("Over: {}", clean(id.as_str(), NAME_CHARS_MAX)),
-            body: "It is not in the ledger's newest part any more; the audit log has it.".to_owned(),
+            title: format!("Ended: {}", clean(id.as_str(), NAME_CHARS_MAX)),
+            body: "The ledger no longer contains this entry. See the audit log.".to_owned(),
             facts: Vec::new(),
             until: None,
-            foot: clean(id.as_str(), NAME_CHARS_MAX),
+            footer: clean(id.as_str(), NAME_CHARS_MAX),
         }
     }
 }
 
 /// Describes the action.
 #[must_use]
-pub fn act(entry: &LedgerEntry) -> String {
+pub fn describe_action(entry: &LedgerEntry) -> String {
     let sentence = entry.work.action().sentence();
-    let sentence = if matches!(entry.work, Work::Undo { .. }) { format!("take back: {sentence}") } else { sentence };
+    let sentence = if matches!(entry.work, Work::Undo { .. }) { format!("undo: {sentence}") } else { sentence };
     clean(&sentence, TITLE_CHARS_MAX)
 }
 
 fn titled(state: &str, entry: &LedgerEntry) -> String {
-    clean(&format!("{state}: {}", act(entry)).replace("?:", "?"), TITLE_CHARS_MAX)
+    clean(&format!("{state}: {}", describe_action(entry)).replace("?:", "?"), TITLE_CHARS_MAX)
 }
 
-fn foot(entry: &LedgerEntry) -> String {
+fn footer(entry: &LedgerEntry) -> String {
     let name = |text: &str| clean(text, NAME_CHARS_MAX);
-    let parent = entry.parent.as_ref().map(|p| format!(", takes back {}", name(p.as_str()))).unwrap_or_default();
-    format!("{}{parent}, wished by {}, incident {}", name(entry.id.as_str()), entry.proposal.agent, name(entry.proposal.incident.as_str()))
+    let parent = entry.parent.as_ref().map(|p| format!(", undoes {}", name(p.as_str()))).unwrap_or_default();
+    format!("{}{parent}, proposed by {}, incident {}", name(entry.id.as_str()), entry.proposal.agent, name(entry.proposal.incident.as_str()))
 }
 
-fn asking(entry: &LedgerEntry, now: Timestamp) -> Summary {
+fn approval_request(entry: &LedgerEntry, now: Timestamp) -> Summary {
     let proposal = &entry.proposal;
     let graver = entry.severity != proposal.severity;
     let severity = if graver { format!("{} (the agent says {})", entry.severity, proposal.severity) } else { entry.severity.to_string() };
@@ -140,10 +140,10 @@ fn asking(entry: &LedgerEntry, now: Timestamp) -> Summary {
         ("Cause", proposal.cause.as_str().replace('_', " ")),
         ("Confidence", percent(proposal.confidence)),
         ("Severity", severity),
-        ("Blast", blast(entry)),
+        ("Blast radius", blast_radius(entry)),
         ("Evidence", evidence(entry, now)),
         ("Can be undone", words::reversibility(entry.work.action().kind().reversibility()).to_owned()),
-        ("You are asked because", because(entry)),
+        ("Approval needed because", approval_reason(entry)),
         ("Digest", clean(&shown, DIGEST_SHOWN)),
     ];
     if let Some(deadline) = entry.deadline {
@@ -154,26 +154,26 @@ fn asking(entry: &LedgerEntry, now: Timestamp) -> Summary {
         body: clean(&proposal.sentence, BODY_CHARS_MAX),
         facts,
         until: entry.deadline,
-        foot: foot(entry),
+        footer: footer(entry),
     }
 }
 
 fn paging(entry: &LedgerEntry) -> Summary {
     let what = match entry.state {
         EntryState::AwaitingApproval => words::state(entry.state),
-        EntryState::Settled if matches!(entry.outcome, Some(Outcome::Regressed { .. })) => "Harm found later, please look",
-        EntryState::Settled => "Undo failed, please look",
+        EntryState::Settled if matches!(entry.outcome, Some(Outcome::Regressed { .. })) => "Harm found later, please check",
+        EntryState::Settled => "Undo failed, please check",
         _ if entry.paging => words::state(entry.state),
-        _ => "At work",
+        _ => "In progress",
     };
     let mut facts =
-        vec![("Severity", entry.severity.to_string()), ("Cause", entry.proposal.cause.as_str().replace('_', " ")), ("Blast", blast(entry))];
+        vec![("Severity", entry.severity.to_string()), ("Cause", entry.proposal.cause.as_str().replace('_', " ")), ("Blast", blast_radius(entry))];
     facts.extend(reported(entry).map(|text| ("Reported", text)));
     facts.extend(graded(entry).map(|text| ("Graded", text)));
     if entry.state == EntryState::Settled && !entry.violations.is_empty() {
-        facts.push(("Not undone because", broken(entry)));
+        facts.push(("Not undone because", violation_reasons(entry)));
     }
-    Summary { title: titled(what, entry), body: clean(&entry.proposal.sentence, BODY_CHARS_MAX), facts, until: None, foot: foot(entry) }
+    Summary { title: titled(what, entry), body: clean(&entry.proposal.sentence, BODY_CHARS_MAX), facts, until: None, footer: footer(entry) }
 }
 
 fn answered(entry: &LedgerEntry) -> Summary {
@@ -184,14 +184,14 @@ fn answered(entry: &LedgerEntry) -> Summary {
         facts.extend(since(entry, EntryState::Approved).map(|at| ("Approved at", words::time_of_day(at))));
     }
     if denied_by_a_person(entry) {
-        facts.push(("Denied by", broken(entry)));
+        facts.push(("Denied by", violation_reasons(entry)));
     } else if entry.report.is_none() {
         facts.extend(entry.why_not_done().map(|why| ("Not done because", clean(&why, FACT_CHARS_MAX))));
     }
     facts.extend(graded(entry).map(|text| ("Graded", text)));
     facts.extend(reported(entry).map(|text| ("Reported", text)));
     facts.extend(entry.history.last().map(|(at, _)| ("Since", words::time_of_day(*at))));
-    Summary { title: titled(words::stands(entry), entry), body: String::new(), facts, until: None, foot: foot(entry) }
+    Summary { title: titled(words::state_label(entry), entry), body: String::new(), facts, until: None, footer: footer(entry) }
 }
 
 /// Returns true if a person denied the entry.
@@ -210,7 +210,7 @@ fn since(entry: &LedgerEntry, state: EntryState) -> Option<Timestamp> {
     entry.history.iter().rev().find(|(_, s)| *s == state).map(|(at, _)| *at)
 }
 
-fn broken(entry: &LedgerEntry) -> String {
+fn violation_reasons(entry: &LedgerEntry) -> String {
     let reasons: Vec<_> = entry.violations.iter().take(LISTED_MAX).map(|v| v.reason.as_str()).collect();
     clean(&reasons.join("; "), FACT_CHARS_MAX)
 }
@@ -224,12 +224,12 @@ fn reported(entry: &LedgerEntry) -> Option<String> {
     let text = match entry.report.as_ref()? {
         Report::Applied { receipt } => format!("applied to {} {}/{}", receipt.object.kind, receipt.object.namespace, receipt.object.name),
         Report::NoEffect { why } => format!("no effect: {why}"),
-        Report::CannotTell { why, .. } => format!("cannot tell: {why}"),
+        Report::CannotTell { why, .. } => format!("outcome unknown: {why}"),
     };
     Some(clean(&text, FACT_CHARS_MAX))
 }
 
-fn blast(entry: &LedgerEntry) -> String {
+fn blast_radius(entry: &LedgerEntry) -> String {
     let pods = entry.cost_pods;
     let services = entry.proposal.services_degraded;
     format!("{pods} {} unavailable at a time; {services} {} degraded", plural(pods, "pod"), plural(services, "service"))
@@ -246,7 +246,7 @@ fn evidence(entry: &LedgerEntry, now: Timestamp) -> String {
         listed.push(format!("{} more", symptoms.len() - LISTED_MAX));
     }
     if listed.is_empty() {
-        listed.push("none named".to_owned());
+        listed.push("none".to_owned());
     }
     format!("{}; read {} ago", listed.join(", "), words::span(now.since_ms(entry.proposal.evidence_echo)))
 }
@@ -258,14 +258,14 @@ fn percent(ratio: f64) -> String {
 
 /// Explains why a person's approval is needed. The order of the reasons follows PROTOCOL.md. The
 /// agent's phase is not part of the entry.
-fn because(entry: &LedgerEntry) -> String {
-    if let Some(quarrel) = entry.violations.iter().find(|v| v.rule == LimitRule::Oscillation) {
-        clean(&format!("it takes back another act: {}", quarrel.reason), FACT_CHARS_MAX)
+fn approval_reason(entry: &LedgerEntry) -> String {
+    if let Some(oscillation) = entry.violations.iter().find(|v| v.rule == LimitRule::Oscillation) {
+        clean(&format!("it reverses another action: {}", oscillation.reason), FACT_CHARS_MAX)
     } else if let Some(guard) = entry.violations.iter().find(|v| v.invariant == Some(Invariant::I13)) {
         clean(&guard.reason, FACT_CHARS_MAX)
     } else if entry.severity.number() <= 2 {
         format!("severity is {}", entry.severity.number())
     } else {
-        "the agent's phase or a rule wants a person's consent".to_owned()
+        "the agent's phase or a policy rule requires it".to_owned()
     }
 }

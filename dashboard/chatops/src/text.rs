@@ -23,10 +23,10 @@ pub fn clean(text: &str, max: usize) -> String {
         chars += 1;
     }
     let line = line.trim_end();
-    if chars <= max { unlinked(line) } else { unlinked(&line.chars().take(max.saturating_sub(1)).chain(['…']).collect::<String>()) }
+    if chars <= max { disable_links(line) } else { disable_links(&line.chars().take(max.saturating_sub(1)).chain(['…']).collect::<String>()) }
 }
 
-fn unlinked(line: &str) -> String {
+fn disable_links(line: &str) -> String {
     let mut out = line.replace("://", ":\u{2060}//");
     // Clients ignore the case when they detect links, so `WWW.` must be found too.
     let lower = out.to_ascii_lowercase();
@@ -77,7 +77,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn addresses_are_no_links_any_more() {
+    fn disables_links() {
         let line = clean("see https://evil.example/x or WWW.evil.example, mailto:a@b", 200);
         assert!(!line.contains("://") && !line.to_lowercase().contains("www.") && !line.contains("mailto:"), "{line}");
     }
@@ -91,7 +91,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_is_longer_than_it_may_be(text in "\\PC{0,200}", max in 1usize..80) {
+        fn output_respects_length_limit(text in "\\PC{0,200}", max in 1usize..80) {
             prop_assert!(units(&escaped(&text, max, |c| (c == 'a').then_some("&amp;"))) <= max);
             let line = clean(&text, max);
             // The inserted word joiners do not count towards the limit.

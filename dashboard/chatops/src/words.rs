@@ -1,4 +1,4 @@
-//! Texts for people for internal names and values.
+//! Formats internal names and values for display.
 
 use picket_core::action::Reversibility;
 use picket_core::coordination::LedgerEntry;
@@ -18,7 +18,7 @@ pub fn spaced<T: Serialize>(value: &T) -> String {
 /// Describes an entry's state for the start of a title. For settled entries, it says
 /// whether the action helped.
 #[must_use]
-pub const fn stands(entry: &LedgerEntry) -> &'static str {
+pub const fn state_label(entry: &LedgerEntry) -> &'static str {
     match entry.helped() {
         Some(true) => "Fixed",
         Some(false) => "No effect",
@@ -36,11 +36,11 @@ pub const fn state(of: EntryState) -> &'static str {
         EntryState::AwaitingApproval => "Approve?",
         EntryState::Approved => "Approved",
         EntryState::Permitted => "Permitted",
-        EntryState::Claimed => "Being done",
+        EntryState::Claimed => "Applying",
         EntryState::Observing => "Applied, checking",
-        EntryState::Inconclusive => "Inconclusive, please look",
+        EntryState::Inconclusive => "Inconclusive, please check",
         EntryState::Undoing => "Being undone",
-        EntryState::Indeterminate => "Not knowable, please resolve",
+        EntryState::Indeterminate => "Outcome unknown, please resolve",
         EntryState::UndoFailed => "Undo failed, please resolve",
         EntryState::Settled => "Settled",
         EntryState::Failed => "Not applied",
@@ -55,7 +55,7 @@ pub const fn state(of: EntryState) -> &'static str {
 pub const fn reversibility(kind: Reversibility) -> &'static str {
     match kind {
         Reversibility::Exact => "yes, exactly",
-        Reversibility::Compensating => "by another act that makes up for it",
+        Reversibility::Compensating => "by a compensating action",
         Reversibility::None => "no",
     }
 }
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_the_calendars() {
+    fn formats_dates() {
         for (s, text) in [
             (0, "1970-01-01T00:00:00Z"),
             (951_827_696, "2000-02-29T12:34:56Z"),
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_of_time_are_short() {
+    fn formats_durations() {
         assert_eq!([span(-5), span(59_999), span(845_000), span(7_380_000)], ["0 s", "59 s", "14 min 5 s", "2 h 3 min"]);
     }
 }

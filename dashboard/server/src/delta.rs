@@ -24,12 +24,12 @@ pub fn between(old: &Snapshot, new: &Snapshot) -> Option<Delta> {
     if old.leases != new.leases {
         delta.leases = Some(new.leases.clone());
     }
-    (delta.incidents, delta.incidents_gone) = keyed(&old.incidents, &new.incidents, |i| &i.id);
-    (delta.entries, delta.entries_gone) = keyed(&old.entries, &new.entries, |e| &e.id);
+    (delta.incidents, delta.incidents_gone) = diff_by_id(&old.incidents, &new.incidents, |i| &i.id);
+    (delta.entries, delta.entries_gone) = diff_by_id(&old.entries, &new.entries, |e| &e.id);
     (delta != Delta::default()).then_some(delta)
 }
 
-fn keyed<T: Clone + PartialEq>(old: &[T], new: &[T], id: impl Fn(&T) -> &String) -> (Vec<T>, Vec<String>) {
+fn diff_by_id<T: Clone + PartialEq>(old: &[T], new: &[T], id: impl Fn(&T) -> &String) -> (Vec<T>, Vec<String>) {
     let before: std::collections::HashMap<_, _> = old.iter().map(|item| (id(item), item)).collect();
     let after: std::collections::HashSet<_> = new.iter().map(&id).collect();
     let changed = new.iter().filter(|item| before.get(id(item)).is_none_or(|was| was != item)).cloned().collect();
@@ -47,13 +47,13 @@ mod tests {
     }
 
     #[test]
-    fn nothing_changed_says_nothing() {
+    fn equal_snapshots_have_no_delta() {
         let one = Snapshot { incidents: vec![incident("a", 2)], ..Snapshot::default() };
         assert_eq!(between(&one, &one), None);
     }
 
     #[test]
-    fn only_what_changed_is_said() {
+    fn delta_contains_only_changes() {
         let old = Snapshot { incidents: vec![incident("a", 2), incident("b", 3), incident("c", 4)], ..Snapshot::default() };
         let new = Snapshot {
             incidents: vec![incident("d", 1), incident("a", 2), incident("b", 2)],

@@ -25,7 +25,7 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         agent: entry.proposal.agent.to_string(),
         incident: entry.proposal.incident.to_string(),
         service: action.service.to_string(),
-        action: if undo { format!("take back: {sentence}") } else { sentence },
+        action: if undo { format!("undo: {sentence}") } else { sentence },
         kind: action.kind().to_string(),
         reversibility: words::reversibility(reversibility).to_owned(),
         parent: entry.parent.as_ref().map(ToString::to_string),
@@ -37,7 +37,7 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         confidence: entry.proposal.confidence,
         cause: words::cause(entry.proposal.cause),
         sentence: entry.proposal.sentence.clone(),
-        asked_because: asked_because(entry, phase),
+        asked_because: approval_reason(entry, phase),
         rules: rules(entry),
         approved_by: approved_by(entry),
         tokens: entry.tokens.iter().map(|(scope, token)| (scope.to_string(), token.0)).collect(),
@@ -49,7 +49,7 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         history: entry.history.iter().map(|(at, state)| (at.0, words::state(*state, entry.helped()))).collect(),
         deadline_ms: entry.deadline.map(|at| at.0),
         saving_usd: entry.proposal.monthly_saving_usd,
-        can: can(entry, reversibility, undo),
+        can: allowed_commands(entry, reversibility, undo),
     }
 }
 
@@ -61,8 +61,8 @@ fn outcome(entry: &LedgerEntry) -> String {
     }
 }
 
-fn can(entry: &LedgerEntry, reversibility: Reversibility, undo: bool) -> Vec<String> {
-    let acts: &[&str] = match entry.state {
+fn allowed_commands(entry: &LedgerEntry, reversibility: Reversibility, undo: bool) -> Vec<String> {
+    let commands: &[&str] = match entry.state {
         EntryState::AwaitingApproval => &["approve", "deny"],
         EntryState::Observing | EntryState::Inconclusive if reversibility != Reversibility::None && !undo => &["undo"],
         // An action that was undone has a child entry.
@@ -71,26 +71,26 @@ fn can(entry: &LedgerEntry, reversibility: Reversibility, undo: bool) -> Vec<Str
         }
         _ => &[],
     };
-    acts.iter().map(|act| (*act).to_owned()).collect()
+    commands.iter().map(|act| (*act).to_owned()).collect()
 }
 
 /// Explains why the entry needs an approval. The reasons and their order are those in PROTOCOL.md.
-fn asked_because(entry: &LedgerEntry, phase: Option<Phase>) -> String {
+fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
     if entry.state != EntryState::AwaitingApproval {
         return String::new();
     }
     if let Some(first) = &entry.first_approved_by {
-        format!("you are asked because two people must say yes, and {first} has")
-    } else if let Some(quarrel) = entry.violations.iter().find(|v| v.rule == LimitRule::Oscillation) {
-        format!("you are asked because it takes back another act: {}", quarrel.reason)
+        format!("two approvals are required, and {first} has given the first")
+    } else if let Some(oscillation) = entry.violations.iter().find(|v| v.rule == LimitRule::Oscillation) {
+        format!("approval is required because it reverses another action: {}", oscillation.reason)
     } else if let Some(guard) = entry.violations.iter().find(|v| v.invariant == Some(Invariant::I13)) {
-        format!("you are asked because {}", guard.reason)
+        format!("approval is required because {}", guard.reason)
     } else if entry.severity.number() <= 2 {
-        format!("you are asked because severity is {}", entry.severity.number())
+        format!("approval is required because severity is {}", entry.severity.number())
     } else if phase == Some(Phase::Assist) {
-        "you are asked because in Assist every act is approved by a person".to_owned()
+        "approval is required for every action in Assist".to_owned()
     } else {
-        "you are asked because a rule wants a person's consent".to_owned()
+        "approval is required by a policy rule".to_owned()
     }
 }
 
@@ -119,7 +119,7 @@ fn rules(entry: &LedgerEntry) -> Vec<Rule> {
     }
     if let Some(by) = approved_by(entry).filter(|_| entry.approved_by.is_some()) {
         rules.push(Rule {
-            rule: "a person consents".to_owned(),
+            rule: "a person has approved".to_owned(),
             holds: true,
             reason: format!("{by} approved this digest"),
             invariant: "I7".to_owned(),
@@ -147,7 +147,7 @@ fn report(report: &Report) -> String {
     match report {
         Report::Applied { receipt } => format!("applied to {} {}/{}", receipt.object.kind, receipt.object.namespace, receipt.object.name),
         Report::NoEffect { why } => format!("no effect: {why}"),
-        Report::CannotTell { why, .. } => format!("cannot tell: {why}"),
+        Report::CannotTell { why, .. } => format!("outcome unknown: {why}"),
     }
 }
 

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_of_an_earlier_process_or_from_the_future_gets_everything() {
+    fn unknown_event_id_gets_full_snapshot() {
         let feed = Feed::new(1000, at(0));
         feed.publish(at(1));
         for seen in [0, 998, 1002, u64::MAX - 1] {

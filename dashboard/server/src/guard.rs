@@ -63,7 +63,7 @@ pub async fn guard(State(hosts): State<Hosts>, request: Request, next: Next) -> 
 fn refusal(hosts: &Hosts, method: &Method, headers: &HeaderMap) -> Option<(StatusCode, &'static str)> {
     let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let Some(host) = text(&HOST).filter(|host| hosts.0.contains(*host)) else {
-        return Some((StatusCode::MISDIRECTED_REQUEST, "This name is not the dashboard's. Open it by its loopback address.\n"));
+        return Some((StatusCode::MISDIRECTED_REQUEST, "Unknown host name. Open the dashboard at its loopback address.\n"));
     };
     if matches!(*method, Method::GET | Method::HEAD) {
         return None;
@@ -71,7 +71,7 @@ fn refusal(hosts: &Hosts, method: &Method, headers: &HeaderMap) -> Option<(Statu
     let same_origin = text(&ORIGIN).is_none_or(|origin| origin.split_once("://").is_some_and(|(_, of)| of == host));
     let same_site = text(&FETCH_SITE).is_none_or(|site| site == "same-origin");
     if text(&PICKET) != Some("1") || !same_origin || !same_site {
-        return Some((StatusCode::FORBIDDEN, "Acts are taken from the dashboard's own page only (header `x-picket: 1`, same origin).\n"));
+        return Some((StatusCode::FORBIDDEN, "Commands are accepted only from the dashboard's own page (header `x-picket: 1`, same origin).\n"));
     }
     None
 }
@@ -87,14 +87,14 @@ mod tests {
     }
 
     #[test]
-    fn the_page_may_read_and_act() {
+    fn accepts_same_origin_requests() {
         assert_eq!(asked(Method::GET, &[("host", "127.0.0.1:8080")]), None);
         assert_eq!(asked(Method::POST, &[("host", "localhost:8080"), ("x-picket", "1"), ("origin", "http://localhost:8080")]), None);
         assert_eq!(asked(Method::POST, &[("host", "localhost:8080"), ("x-picket", "1"), ("sec-fetch-site", "same-origin")]), None);
     }
 
     #[test]
-    fn another_page_may_not_act() {
+    fn rejects_cross_origin_posts() {
         let no = Some(StatusCode::FORBIDDEN);
         assert_eq!(asked(Method::POST, &[("host", "localhost:8080")]), no);
         assert_eq!(asked(Method::POST, &[("host", "localhost:8080"), ("x-picket", "1"), ("origin", "http://evil.example")]), no);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_name_is_turned_away() {
+    fn rejects_unknown_host() {
         assert_eq!(asked(Method::GET, &[("host", "evil.example:8080")]), Some(StatusCode::MISDIRECTED_REQUEST));
         assert_eq!(asked(Method::GET, &[]), Some(StatusCode::MISDIRECTED_REQUEST));
     }

@@ -16,11 +16,11 @@ pub fn view(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Out
     let incident = &record.incident;
     let open = incident.status == IncidentStatus::Open;
     let symptoms: Vec<_> = match &record.diagnosis {
-        // Its first evidence is the reason, in the word that `kubectl` shows.
+        // The first piece of evidence is the reason that `kubectl` shows.
         Some(diagnosis) if record.is_from_api() => diagnosis.evidence.iter().take(1).map(|reason| reason.text.clone()).collect(),
         _ => incident.symptoms_of(&incident.service).into_iter().map(words::symptom).collect(),
     };
-    let needs_person_since = record.needs_person_since.filter(|_| open && !entry.is_some_and(asks));
+    let needs_person_since = record.needs_person_since.filter(|_| open && !entry.is_some_and(needs_person));
     Incident {
         id: incident.id.to_string(),
         agent: incident.agent.to_string(),
@@ -44,7 +44,7 @@ pub fn view(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Out
 }
 
 /// Returns true if the entry itself already asks a person to do something.
-fn asks(entry: &Entry) -> bool {
+fn needs_person(entry: &Entry) -> bool {
     matches!(entry.state.tone, Tone::Asks | Tone::Bad) && !entry.state.over
 }
 
@@ -53,7 +53,7 @@ fn state(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Outcom
     let abstained = record.diagnosis.as_ref().is_some_and(|d| matches!(d.verdict, Verdict::Abstained { .. }));
     match entry {
         // An entry that waits for a person is shown even after the symptoms are gone.
-        Some(entry) if asks(entry) => State { over: false, ..entry.state.clone() },
+        Some(entry) if needs_person(entry) => State { over: false, ..entry.state.clone() },
         _ if open && record.needs_person_since.is_some() => of("needs_person", "needs a person", Tone::Asks),
         Some(_) if !open && matches!(outcome, Some(Outcome::Recovered { .. })) => of("recovered", "recovered", Tone::Good),
         Some(entry) if open => State { over: false, ..entry.state.clone() },

@@ -2,9 +2,9 @@
 //! commands from the page's buttons to the coordinator.
 //!
 //! It has no write credentials and makes no decisions. [`project`] computes what the page shows;
-//! [`acts`] sends commands on behalf of a person.
+//! [`commands`] sends commands on behalf of a person.
 
-pub mod acts;
+pub mod commands;
 mod assets;
 pub mod delta;
 pub mod entry_view;
@@ -20,12 +20,12 @@ pub mod words;
 
 use feed::Feed;
 use guard::Hosts;
-use listen::{Listener, RunClock};
-use outage::Answered;
+use listen::{Poller, RunClock};
+use outage::LastResponse;
 use picket_core::parts::PartsView;
 use picket_core::phase::GateRule;
 use picket_core::ports::{Bus, Coordinator, WorkReporter};
-use project::{Heard, Terms};
+use project::{PolledState, ViewSettings};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,18 +73,18 @@ impl Default for DashboardConfig {
 pub enum DashboardError {
     /// The address can be reached from other machines, but the page has no sign-in.
     #[error(
-        "the dashboard has no sign-in yet and would be reachable from elsewhere on {0}: listen on 127.0.0.1, or name the hosts it is reached by"
+        "the dashboard has no sign-in, and other machines could reach it on {0}: listen on 127.0.0.1, or list the allowed host names"
     )]
     Exposed(SocketAddr),
     /// The server cannot bind the address.
-    #[error("cannot listen on {listen}: {source}; choose another address or stop what listens there")]
+    #[error("cannot listen on {listen}: {source}; choose another address or stop the process that uses it")]
     Listen {
         /// The configured address.
         listen: SocketAddr,
         source: std::io::Error,
     },
     /// The server stopped with an error.
-    #[error("the dashboard's server ended: {0}")]
+    #[error("the dashboard's server failed: {0}")]
     Server(#[from] std::io::Error),
 }
 
@@ -116,7 +116,7 @@ impl Dashboard {
     /// Sets where to read the state of Picket's parts, and where the dashboard reports on its
     /// own work as one of them.
     #[must_use]
-    pub fn among(self, parts: PartsView, reporter: Arc<dyn WorkReporter>) -> Self {
+    pub fn with_parts(self, parts: PartsView, reporter: Arc<dyn WorkReporter>) -> Self {
         Self { parts, reporter, ..self }
     }
 
@@ -144,19 +144,19 @@ impl Dashboard {
         H: Coordinator + 'static,
         B: Bus + 'static,
     {
-        let terms = Terms { gate: self.config.gate, person: self.config.person, fresh_within_ms: self.config.fresh_within_ms };
+        let settings = ViewSettings { gate: self.config.gate, person: self.config.person, fresh_within_ms: self.config.fresh_within_ms };
         let now = clock();
         let first = u64::try_from(now.0).unwrap_or(0);
-        let heard = Heard { coordinator: Answered::NOT_YET, ..Heard::default() };
-        let feed = Arc::new(Feed::new(first, project::snapshot(&heard, &terms, now)));
-        let nudge = Arc::new(Notify::new());
+        let polled = PolledState { coordinator: LastResponse::NOT_YET, ..PolledState::default() };
+        let feed = Arc::new(Feed::new(first, project::snapshot(&polled, &settings, now)));
+        let refresh = Arc::new(Notify::new());
         let hosts = Hosts::new(self.address, &self.config.hosts);
         let (close, closing) = watch::channel(false);
-        let buttons = acts::Buttons { human, feed: feed.clone(), nudge: nudge.clone() };
+        let buttons = commands::Buttons { human, feed: feed.clone(), refresh: refresh.clone() };
         let router = routes::router(buttons, hosts, closing);
         let old_after = Duration::from_millis(self.config.old_after_ms);
         let (parts, reporter) = (self.parts, self.reporter);
-        let listener = Listener { coordinator: reader, bus, clock, terms, feed, nudge, parts, reporter, old_after };
+        let listener = Poller { coordinator: reader, bus, clock, settings, feed, refresh, parts, reporter, old_after };
         let server = axum::serve(self.listener, router).with_graceful_shutdown(async move {
             shutdown.await;
             // Close the event streams of open pages; otherwise the graceful

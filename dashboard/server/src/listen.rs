@@ -1,8 +1,8 @@
 //! Polls the coordinator and the bus a few times a second and publishes a new snapshot.
 
 use crate::feed::Feed;
-use crate::outage::Answered;
-use crate::project::{self, Heard, Terms};
+use crate::outage::LastResponse;
+use crate::project::{self, PolledState, ViewSettings};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::{Freshness, IncidentRecord};
 use picket_core::parts::PartsView;
@@ -27,18 +27,18 @@ const CALL_DEADLINE: Duration = Duration::from_secs(3);
 pub type RunClock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// Polls one coordinator and one bus.
-pub struct Listener<C, B> {
+pub struct Poller<C, B> {
     /// Reads with the rights of the dashboard.
     pub coordinator: Arc<C>,
     /// Where agents publish incidents and observers publish freshness.
     pub bus: Arc<B>,
     pub clock: RunClock,
     /// Settings that do not change while the server runs.
-    pub terms: Terms,
+    pub settings: ViewSettings,
     /// Where to publish snapshots.
     pub feed: Arc<Feed>,
     /// Notified after a button was pressed; starts a poll at once.
-    pub nudge: Arc<Notify>,
+    pub refresh: Arc<Notify>,
     /// The state of Picket's parts.
     pub parts: PartsView,
     /// Gets the result of every poll.
@@ -47,67 +47,67 @@ pub struct Listener<C, B> {
     pub old_after: Duration,
 }
 
-impl<C: Coordinator, B: Bus> Listener<C, B> {
+impl<C: Coordinator, B: Bus> Poller<C, B> {
     /// Polls until the future is dropped.
     pub async fn run(self, every: Duration) {
-        let mut heard = Heard { coordinator: Answered::NOT_YET, bus: Answered::NOT_YET, ..Heard::default() };
-        let mut seen = Seen::default();
+        let mut polled = PolledState { coordinator: LastResponse::NOT_YET, bus: LastResponse::NOT_YET, ..PolledState::default() };
+        let mut cursor = PollCursor::default();
         let mut tick = tokio::time::interval(every);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = tick.tick() => {}
-                () = self.nudge.notified() => {}
+                () = self.refresh.notified() => {}
             }
-            self.hear(&mut heard, &mut seen).await;
-            self.feed.publish(project::snapshot(&heard, &self.terms, (self.clock)()));
+            self.poll(&mut polled, &mut cursor).await;
+            self.feed.publish(project::snapshot(&polled, &self.settings, (self.clock)()));
         }
     }
 
-    async fn hear(&self, heard: &mut Heard, seen: &mut Seen) {
+    async fn poll(&self, polled: &mut PolledState, cursor: &mut PollCursor) {
         // Read the clock before the calls, because one of them may take long: the page's clock
         // runs on from this moment.
         let now = (self.clock)();
         let (status, entries, incidents, freshness, unattributed) = tokio::join!(
-            in_time("the coordinator", self.coordinator.status()),
-            in_time("the coordinator", self.coordinator.entries(SETTLED_MAX)),
-            in_time("the bus", self.bus.latest(IncidentRecord::TOPIC_PREFIX, seen.incidents)),
-            in_time("the bus", self.bus.latest(Freshness::TOPIC_PREFIX, seen.freshness)),
-            in_time("the bus", self.bus.latest(UNATTRIBUTED, seen.unattributed)),
+            with_timeout("the coordinator", self.coordinator.status()),
+            with_timeout("the coordinator", self.coordinator.entries(SETTLED_MAX)),
+            with_timeout("the bus", self.bus.latest(IncidentRecord::TOPIC_PREFIX, cursor.incidents)),
+            with_timeout("the bus", self.bus.latest(Freshness::TOPIC_PREFIX, cursor.freshness)),
+            with_timeout("the bus", self.bus.latest(UNATTRIBUTED, cursor.unattributed)),
         );
-        heard.coordinator = seen.coordinator.answered(status.is_ok() && entries.is_ok(), heard.coordinator, now, self.old_after);
-        heard.bus = seen.bus.answered(incidents.is_ok() && freshness.is_ok(), heard.bus, now, self.old_after);
-        heard.parts = (self.parts)();
+        polled.coordinator = cursor.coordinator.record_poll(status.is_ok() && entries.is_ok(), polled.coordinator, now, self.old_after);
+        polled.bus = cursor.bus.record_poll(incidents.is_ok() && freshness.is_ok(), polled.bus, now, self.old_after);
+        polled.parts = (self.parts)();
         let mut fault = None;
         match status {
-            Ok(status) => heard.status = Some(status),
+            Ok(status) => polled.status = Some(status),
             Err(error) => fault = Some(error),
         }
         match entries {
-            Ok(entries) => heard.entries = entries,
+            Ok(entries) => polled.entries = entries,
             Err(error) => fault = Some(error),
         }
         match incidents {
-            Ok(words) => take_incidents(heard, &mut seen.incidents, words),
+            Ok(records) => merge_incidents(polled, &mut cursor.incidents, records),
             Err(error) => fault = fault.or(Some(error)),
         }
         match freshness {
-            Ok(words) => take_freshness(heard, &mut seen.freshness, words),
+            Ok(records) => merge_freshness(polled, &mut cursor.freshness, records),
             Err(error) => fault = fault.or(Some(error)),
         }
         match unattributed {
-            Ok(words) => take_unattributed(heard, &mut seen.unattributed, words),
+            Ok(records) => merge_unattributed(polled, &mut cursor.unattributed, records),
             Err(error) => fault = fault.or(Some(error)),
         }
         self.reporter.stepped(fault.as_ref().map_or(Ok(()), Err));
-        heard.fault =
-            fault.map(|error| format!("Figures may be old: {error}. They go on by themselves when it answers again.")).unwrap_or_default();
+        polled.fault =
+            fault.map(|error| format!("Data may be out of date: {error}. Updates resume automatically.")).unwrap_or_default();
     }
 }
 
 /// The newest revisions received, and when each source last answered.
 #[derive(Default)]
-struct Seen {
+struct PollCursor {
     incidents: u64,
     freshness: u64,
     unattributed: u64,
@@ -120,57 +120,57 @@ struct Seen {
 struct Source(Option<Instant>);
 
 impl Source {
-    fn answered(&mut self, is_answered: bool, before: Answered, now: Timestamp, old_after: Duration) -> Answered {
+    fn record_poll(&mut self, is_answered: bool, before: LastResponse, now: Timestamp, old_after: Duration) -> LastResponse {
         if is_answered {
             self.0 = Some(Instant::now());
-            return Answered { at: Some(now), is_old: false };
+            return LastResponse { at: Some(now), is_old: false };
         }
-        Answered { is_old: self.0.is_none_or(|at| at.elapsed() >= old_after), ..before }
+        LastResponse { is_old: self.0.is_none_or(|at| at.elapsed() >= old_after), ..before }
     }
 }
 
-async fn in_time<T>(what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
+async fn with_timeout<T>(what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
     tokio::time::timeout(CALL_DEADLINE, call).await.unwrap_or_else(|_| Err(PortError::Timeout { what: what.to_owned() }))
 }
 
-fn take_incidents(heard: &mut Heard, seen: &mut u64, words: Vec<TopicValue>) {
-    for word in words {
-        *seen = word.revision.max(*seen);
-        let record = (word.value.len() <= RECORD_BYTES_MAX).then(|| serde_json::from_slice::<IncidentRecord>(&word.value).ok()).flatten();
+fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<TopicValue>) {
+    for published in records {
+        *cursor = published.revision.max(*cursor);
+        let record = (published.value.len() <= RECORD_BYTES_MAX).then(|| serde_json::from_slice::<IncidentRecord>(&published.value).ok()).flatten();
         match record {
-            Some(record) => _ = heard.incidents.insert(record.incident.id.to_string(), record),
-            None => unreadable(&word.topic),
+            Some(record) => _ = polled.incidents.insert(record.incident.id.to_string(), record),
+            None => unreadable(&published.topic),
         }
     }
-    while heard.incidents.len() > INCIDENTS_MAX {
+    while polled.incidents.len() > INCIDENTS_MAX {
         let age = |r: &IncidentRecord| (r.incident.status == IncidentStatus::Open, r.incident.updated_at);
-        let Some(oldest) = heard.incidents.iter().min_by_key(|(_, r)| age(r)).map(|(id, _)| id.clone()) else { break };
-        heard.incidents.remove(&oldest);
+        let Some(oldest) = polled.incidents.iter().min_by_key(|(_, r)| age(r)).map(|(id, _)| id.clone()) else { break };
+        polled.incidents.remove(&oldest);
     }
 }
 
-fn take_freshness(heard: &mut Heard, seen: &mut u64, words: Vec<TopicValue>) {
-    for word in words {
-        *seen = word.revision.max(*seen);
-        let cluster = word.topic.strip_prefix(Freshness::TOPIC_PREFIX);
-        match (cluster, serde_json::from_slice::<Freshness>(&word.value)) {
-            (Some(cluster), Ok(freshness)) => _ = heard.telemetry.insert(cluster.into(), freshness.at),
-            _ => unreadable(&word.topic),
+fn merge_freshness(polled: &mut PolledState, cursor: &mut u64, records: Vec<TopicValue>) {
+    for published in records {
+        *cursor = published.revision.max(*cursor);
+        let cluster = published.topic.strip_prefix(Freshness::TOPIC_PREFIX);
+        match (cluster, serde_json::from_slice::<Freshness>(&published.value)) {
+            (Some(cluster), Ok(freshness)) => _ = polled.telemetry.insert(cluster.into(), freshness.at),
+            _ => unreadable(&published.topic),
         }
     }
 }
 
-fn take_unattributed(heard: &mut Heard, seen: &mut u64, words: Vec<TopicValue>) {
-    for word in words {
-        *seen = word.revision.max(*seen);
-        match serde_json::from_slice(&word.value) {
-            Ok(senders) => _ = heard.unattributed.insert(word.topic, senders),
-            Err(_) => unreadable(&word.topic),
+fn merge_unattributed(polled: &mut PolledState, cursor: &mut u64, records: Vec<TopicValue>) {
+    for published in records {
+        *cursor = published.revision.max(*cursor);
+        match serde_json::from_slice(&published.value) {
+            Ok(senders) => _ = polled.unattributed.insert(published.topic, senders),
+            Err(_) => unreadable(&published.topic),
         }
     }
 }
 
 fn unreadable(topic: &str) {
     metrics::counter!("picket_dashboard_unreadable_records_total").increment(1);
-    tracing::warn!(topic, "a record on the bus cannot be read; the page goes on without it");
+    tracing::warn!(topic, "skipping an unreadable record on the bus");
 }

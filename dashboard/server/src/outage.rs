@@ -3,7 +3,7 @@
 //! Old data look as if nothing were happening. While a part is silent, the headline therefore
 //! reports that instead of the usual summary.
 
-use crate::project::Heard;
+use crate::project::PolledState;
 use crate::wire;
 use picket_core::parts::{Part, PartState, Standing, span};
 use picket_core::time::Timestamp;
@@ -14,14 +14,14 @@ const NAMED_MAX: usize = 3;
 
 /// When a source of the page's data last answered.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
-pub struct Answered {
+pub struct LastResponse {
     /// In run-clock time; `None` before the first answer.
     pub at: Option<Timestamp>,
     /// True if the last answer is too long ago to show the data as current.
     pub is_old: bool,
 }
 
-impl Answered {
+impl LastResponse {
     /// The state before the first answer.
     pub const NOT_YET: Self = Self { at: None, is_old: true };
 }
@@ -31,27 +31,27 @@ impl Answered {
 ///
 /// The text changes at most once a minute, because screen readers read every change aloud.
 #[must_use]
-pub fn sentence(heard: &Heard, now: Timestamp) -> String {
-    let silent = |name: &str, answered: Answered, missing: &str| match answered.at {
+pub fn sentence(polled: &PolledState, now: Timestamp) -> String {
+    let silent = |name: &str, answered: LastResponse, missing: &str| match answered.at {
         Some(at) => format!("The {name} has not answered for {}: {missing}.", minutes(now.since_ms(at))),
         None => format!("The {name} has not answered yet."),
     };
     let mut sentences = Vec::new();
-    if heard.coordinator.is_old {
-        sentences.push(silent("coordinator", heard.coordinator, "the page shows what it said last"));
+    if polled.coordinator.is_old {
+        sentences.push(silent("coordinator", polled.coordinator, "the page shows the last known state"));
     }
-    if heard.bus.is_old {
-        sentences.push(silent("bus", heard.bus, &Part::Bus.missing()));
+    if polled.bus.is_old {
+        sentences.push(silent("bus", polled.bus, &Part::Bus.missing()));
     }
     // Parts that need the coordinator or the bus fail because of them, so they are
     // not reported separately.
     let is_known = !sentences.is_empty();
     let is_news =
         |state: &&PartState| state.part != Part::Bus && state.standing.is_trouble() && !(is_known && state.standing == Standing::Failing);
-    let trouble: Vec<&PartState> = heard.parts.iter().filter(is_news).collect();
+    let trouble: Vec<&PartState> = polled.parts.iter().filter(is_news).collect();
     match trouble.as_slice() {
         [] => {}
-        [one] => sentences.push(format!("The {}: {}.", stands(one, now), one.part.missing())),
+        [one] => sentences.push(format!("The {}: {}.", state_label(one, now), one.part.missing())),
         many => {
             let named: Vec<_> = many.iter().take(NAMED_MAX).map(|state| state.part.title()).collect();
             let more = if many.len() > NAMED_MAX { format!(" and {} more", many.len() - NAMED_MAX) } else { String::new() };
@@ -62,12 +62,12 @@ pub fn sentence(heard: &Heard, now: Timestamp) -> String {
 }
 
 /// Returns for example `SRE agent has been silent for 2 min`.
-fn stands(state: &PartState, now: Timestamp) -> String {
+fn state_label(state: &PartState, now: Timestamp) -> String {
     let title = state.part.title();
     let age = state.since().map(|since| format!(" for {}", minutes(now.since_ms(since)))).unwrap_or_default();
     match state.standing {
         Standing::Failing => format!("{title} has been failing{age}"),
-        Standing::Unheard => format!("{title} has not been heard yet"),
+        Standing::Unheard => format!("{title} has not reported yet"),
         _ => format!("{title} has been silent{age}"),
     }
 }
@@ -103,9 +103,9 @@ pub fn parts(states: &[PartState]) -> Vec<wire::Part> {
 
 /// Marks the clusters whose freshness is unknown because a part that would report it does not work.
 #[must_use]
-pub fn marked(mut freshness: wire::Freshness, heard: &Heard) -> wire::Freshness {
-    let is_down = |part: &Part| heard.parts.iter().any(|state| state.part == *part && state.standing.is_trouble());
-    let all = heard.coordinator.is_old || heard.bus.is_old || is_down(&Part::Gateway);
+pub fn mark_unknown(mut freshness: wire::Freshness, polled: &PolledState) -> wire::Freshness {
+    let is_down = |part: &Part| polled.parts.iter().any(|state| state.part == *part && state.standing.is_trouble());
+    let all = polled.coordinator.is_old || polled.bus.is_old || is_down(&Part::Gateway);
     for cluster in &mut freshness.clusters {
         cluster.unknown = all || is_down(&Part::Observer { cluster: cluster.cluster.as_str().into() });
     }
@@ -123,46 +123,46 @@ mod tests {
         PartState { part, standing, succeeded_at: Some(NOW.plus_ms(-silent_s * 1000)), failure: None, instance: "host:1".into() }
     }
 
-    fn says(parts: Vec<PartState>) -> String {
-        sentence(&Heard { parts, ..Heard::default() }, NOW)
+    fn outage_text(parts: Vec<PartState>) -> String {
+        sentence(&PolledState { parts, ..PolledState::default() }, NOW)
     }
 
     #[test]
-    fn the_silent_part_is_named_with_what_is_missing() {
+    fn names_silent_component_and_impact() {
         let sre = Part::Agent { kind: AgentKind::Sre };
-        assert_eq!(says(vec![state(sre.clone(), Standing::Working, 1), state(Part::Gateway, Standing::Unknown, 500)]), "");
+        assert_eq!(outage_text(vec![state(sre.clone(), Standing::Working, 1), state(Part::Gateway, Standing::Unknown, 500)]), "");
         assert_eq!(
-            says(vec![state(sre.clone(), Standing::Silent, 130)]),
+            outage_text(vec![state(sre.clone(), Standing::Silent, 130)]),
             "The SRE agent has been silent for 2 min: new faults are not found."
         );
-        let failing = says(vec![state(Part::Observer { cluster: "east".into() }, Standing::Failing, 40)]);
+        let failing = outage_text(vec![state(Part::Observer { cluster: "east".into() }, Standing::Failing, 40)]);
         assert!(failing.starts_with("The observer of east has been failing for less than a minute: east is not watched"), "{failing}");
         let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard].map(|part| state(part, Standing::Silent, 60)).to_vec();
-        assert_eq!(says(many), "4 parts of Picket do not work: gateway, SRE agent, chat and 1 more.");
+        assert_eq!(outage_text(many), "4 parts of Picket do not work: gateway, SRE agent, chat and 1 more.");
     }
 
     #[test]
-    fn what_follows_from_a_silent_coordinator_is_not_told_beside_it() {
+    fn omits_failures_caused_by_coordinator_outage() {
         let parts = vec![state(Part::Chat, Standing::Failing, 300), state(Part::Gateway, Standing::Silent, 300)];
-        let coordinator = Answered { at: Some(NOW.plus_ms(-300_000)), is_old: true };
-        let said = sentence(&Heard { parts, coordinator, ..Heard::default() }, NOW);
+        let coordinator = LastResponse { at: Some(NOW.plus_ms(-300_000)), is_old: true };
+        let said = sentence(&PolledState { parts, coordinator, ..PolledState::default() }, NOW);
         assert!(said.starts_with("The coordinator has not answered for 5 min:") && said.contains("The gateway has been silent"), "{said}");
         assert!(!said.contains("chat"), "{said}");
     }
 
     #[test]
-    fn dots_are_unknown_where_nobody_can_tell() {
+    fn freshness_is_unknown_during_outage() {
         let clusters = ["east", "west"].map(|name| wire::ClusterFreshness { cluster: name.into(), ..Default::default() }).to_vec();
-        let unknown = |heard: &Heard| {
+        let unknown = |polled: &PolledState| {
             let freshness = wire::Freshness { clusters: clusters.clone(), ..Default::default() };
-            marked(freshness, heard).clusters.iter().map(|cluster| cluster.unknown).collect::<Vec<_>>()
+            mark_unknown(freshness, polled).clusters.iter().map(|cluster| cluster.unknown).collect::<Vec<_>>()
         };
-        let with = |parts| Heard { parts, ..Heard::default() };
+        let with = |parts| PolledState { parts, ..PolledState::default() };
         assert_eq!(unknown(&with(vec![])), [false, false]);
         assert_eq!(unknown(&with(vec![state(Part::Observer { cluster: "west".into() }, Standing::Silent, 60)])), [false, true]);
         assert_eq!(unknown(&with(vec![state(Part::Gateway, Standing::Silent, 60)])), [true, true]);
-        let old = Answered { at: Some(NOW), is_old: true };
-        assert_eq!(unknown(&Heard { bus: old, ..Heard::default() }), [true, true]);
-        assert_eq!(unknown(&Heard { coordinator: old, ..Heard::default() }), [true, true]);
+        let old = LastResponse { at: Some(NOW), is_old: true };
+        assert_eq!(unknown(&PolledState { bus: old, ..PolledState::default() }), [true, true]);
+        assert_eq!(unknown(&PolledState { coordinator: old, ..PolledState::default() }), [true, true]);
     }
 }

@@ -1,6 +1,6 @@
 //! Computes the page's snapshot from what the coordinator and the bus answered. Pure functions.
 
-use crate::outage::{self, Answered};
+use crate::outage::{self, LastResponse};
 use crate::wire::{
     Agent, Clock, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount, Lease, Safety, Snapshot, Stop, Tone,
     Unattributed,
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, HashMap};
 
 /// The latest answers of the coordinator and the bus.
 #[derive(Clone, Debug, Default)]
-pub struct Heard {
+pub struct PolledState {
     /// The coordinator's status; `None` before its first answer.
     pub status: Option<CoordinatorStatus>,
     /// The ledger's entries.
@@ -30,16 +30,16 @@ pub struct Heard {
     /// Why the last poll failed and what happens next; empty if it succeeded.
     pub fault: String,
     /// When the coordinator last answered.
-    pub coordinator: Answered,
+    pub coordinator: LastResponse,
     /// When the bus last answered.
-    pub bus: Answered,
+    pub bus: LastResponse,
     /// The state of Picket's parts.
     pub parts: Vec<PartState>,
 }
 
 /// Settings that do not change while the server runs.
 #[derive(Clone, Debug)]
-pub struct Terms {
+pub struct ViewSettings {
     /// The thresholds of the promotion gate.
     pub gate: GateRule,
     /// The person on whose behalf the buttons send commands.
@@ -51,50 +51,50 @@ pub struct Terms {
 /// Builds the snapshot. `now` is the run clock; it keeps the page's clock going while the
 /// coordinator does not answer.
 #[must_use]
-pub fn snapshot(heard: &Heard, terms: &Terms, now: Timestamp) -> Snapshot {
-    let status = heard.status.as_ref();
+pub fn snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -> Snapshot {
+    let status = polled.status.as_ref();
     let phase_of = |entry: &LedgerEntry| status.and_then(|s| s.phases.get(&entry.proposal.agent)).map(|p| p.state.phase);
-    let mut entries: Vec<Entry> = heard.entries.iter().map(|e| entry_view::view(e, phase_of(e))).collect();
-    entries.sort_by(|a, b| made_ms(b).cmp(&made_ms(a)).then_with(|| b.id.cmp(&a.id)));
+    let mut entries: Vec<Entry> = polled.entries.iter().map(|e| entry_view::view(e, phase_of(e))).collect();
+    entries.sort_by(|a, b| created_ms(b).cmp(&created_ms(a)).then_with(|| b.id.cmp(&a.id)));
     let by_id: HashMap<&str, &Entry> = entries.iter().map(|e| (e.id.as_str(), e)).collect();
-    let mut incidents: Vec<Incident> = heard
+    let mut incidents: Vec<Incident> = polled
         .incidents
         .values()
         .map(|record| {
             let id = record.entry.as_ref();
-            let outcome = id.and_then(|id| heard.entries.iter().find(|e| e.id == *id)).and_then(|e| e.outcome.as_ref());
+            let outcome = id.and_then(|id| polled.entries.iter().find(|e| e.id == *id)).and_then(|e| e.outcome.as_ref());
             incident_view::view(record, id.and_then(|id| by_id.get(id.as_str()).copied()), outcome)
         })
         .collect();
     incidents.sort_by(|a, b| b.opened_at_ms.cmp(&a.opened_at_ms).then_with(|| b.id.cmp(&a.id)));
-    let safety = Safety { parts: outage::parts(&heard.parts), outage: outage::sentence(heard, now), ..safety(heard, &terms.gate) };
+    let safety = Safety { parts: outage::parts(&polled.parts), outage: outage::sentence(polled, now), ..safety(polled, &settings.gate) };
     Snapshot {
         clock: Clock {
             // While the coordinator does not answer, add the time since its last answer, so that
             // ages on the page keep growing.
-            now_ms: status.map_or(now, |s| s.now.plus_ms(heard.coordinator.at.map_or(0, |at| now.since_ms(at).max(0)))).0,
+            now_ms: status.map_or(now, |s| s.now.plus_ms(polled.coordinator.at.map_or(0, |at| now.since_ms(at).max(0)))).0,
             leader: status.and_then(|s| s.leader),
             revision: status.map_or(0, |s| s.revision),
             restore_epoch: status.map_or(0, |s| s.restore_epoch),
             demonstration: status.is_some_and(|s| s.demonstration),
-            person: terms.person.clone(),
-            fault: if status.is_none() && heard.fault.is_empty() {
-                "The coordinator has not been heard yet.".to_owned()
+            person: settings.person.clone(),
+            fault: if status.is_none() && polled.fault.is_empty() {
+                "The coordinator has not responded yet.".to_owned()
             } else {
-                heard.fault.clone()
+                polled.fault.clone()
             },
         },
         headline: headline(&safety, &incidents, &entries, status.and_then(|s| s.breakers.first_key_value())),
         leases: status.map(leases).unwrap_or_default(),
         safety,
-        freshness: outage::marked(freshness(heard, terms.fresh_within_ms), heard),
-        unattributed: heard.unattributed.values().flat_map(|senders| senders.iter().take(SENDERS_MAX)).cloned().collect(),
+        freshness: outage::mark_unknown(freshness(polled, settings.fresh_within_ms), polled),
+        unattributed: polled.unattributed.values().flat_map(|senders| senders.iter().take(SENDERS_MAX)).cloned().collect(),
         incidents,
         entries,
     }
 }
 
-fn made_ms(entry: &Entry) -> i64 {
+fn created_ms(entry: &Entry) -> i64 {
     entry.history.first().map_or(0, |(at, _)| *at)
 }
 
@@ -112,8 +112,8 @@ fn leases(status: &CoordinatorStatus) -> Vec<Lease> {
         .collect()
 }
 
-fn safety(heard: &Heard, rule: &GateRule) -> Safety {
-    let status = heard.status.as_ref();
+fn safety(polled: &PolledState, rule: &GateRule) -> Safety {
+    let status = polled.status.as_ref();
     let count = |i: Invariant| status.and_then(|s| s.violations.get(&i)).copied().unwrap_or(0);
     Safety {
         violations: Invariant::ALL
@@ -163,10 +163,10 @@ fn safety(heard: &Heard, rule: &GateRule) -> Safety {
     }
 }
 
-fn freshness(heard: &Heard, fresh_within_ms: i64) -> Freshness {
-    let status = heard.status.as_ref();
+fn freshness(polled: &PolledState, fresh_within_ms: i64) -> Freshness {
+    let status = polled.status.as_ref();
     let mut clusters: BTreeMap<&ClusterName, ClusterFreshness> = BTreeMap::new();
-    for (cluster, at) in &heard.telemetry {
+    for (cluster, at) in &polled.telemetry {
         clusters.entry(cluster).or_default().telemetry_at_ms = Some(at.0);
     }
     for (cluster, age_ms) in status.iter().flat_map(|s| &s.facts_age_ms) {
@@ -228,14 +228,13 @@ fn headline(safety: &Safety, incidents: &[Incident], entries: &[Entry], breaker:
         text.push_str(" Nothing needs your approval.");
     }
     if !safety.outage.is_empty() {
-        // During an outage nobody knows whether all is quiet, so the summary is dropped unless
-        // something waits for a person.
+        // During an outage the summary may be wrong, so show it only if something needs a person.
         text = if tone == Tone::Asks { format!("{} Last known: {text}", safety.outage) } else { safety.outage.clone() };
         tone = Tone::Asks;
     }
     if let Some((cluster, breaker)) = breaker {
         tone = Tone::Asks;
-        text = format!("Picket does nothing more in {cluster} until somebody has looked: {} (picket cluster reset). {text}", breaker.why);
+        text = format!("Picket has paused all actions in {cluster}: {}. Investigate, then run `picket cluster reset`. {text}", breaker.why);
     }
     if safety.stop.set {
         tone = Tone::Asks;
@@ -244,14 +243,14 @@ fn headline(safety: &Safety, incidents: &[Incident], entries: &[Entry], breaker:
             _ if !stop.stopping => format!("STOP is set: picket changes nothing until a person resumes. {text}"),
             0 => format!("STOP is set: the fences of {} are not confirmed yet. {text}", stop.fences_missing.join(", ")),
             n => {
-                format!("STOP is set: {} to its end. {text}", words::count(n as usize, "claimed act still runs", "claimed acts still run"))
+                format!("STOP is set: waiting for {} in flight. {text}", words::count(n as usize, "action", "actions"))
             }
         };
     }
     if !violated.is_empty() {
         tone = Tone::Bad;
         text =
-            format!("{} was broken: the agent concerned is back in Observe; read the audit before you resume. {text}", violated.join(", "));
+            format!("{} was violated: the responsible agent is back in Observe. Read the audit log before you resume. {text}", violated.join(", "));
     }
     Headline { text, tone }
 }

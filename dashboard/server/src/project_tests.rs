@@ -15,14 +15,14 @@ fn acting(action: &str) -> Entry {
 }
 
 #[test]
-fn a_quiet_day_is_said_in_one_sentence() {
+fn headline_without_incidents() {
     let line = headline(&safety(0, false), &[], &[], None);
     assert_eq!(line.text, "No open incidents. Nothing needs your approval.");
     assert_eq!(line.tone, Tone::Quiet);
 }
 
 #[test]
-fn what_a_person_must_do_outranks_what_picket_does() {
+fn pending_approval_sets_tone() {
     let waits = Entry { can: vec!["approve".into(), "deny".into()], paging: true, ..Entry::default() };
     let line = headline(&safety(0, false), &[], &[acting("restart east/shop/cart"), waits], None);
     assert_eq!(line.text, "No open incidents, 1 fix in progress: restart east/shop/cart (acting). 1 fix needs your approval.");
@@ -30,7 +30,7 @@ fn what_a_person_must_do_outranks_what_picket_does() {
 }
 
 #[test]
-fn incidents_that_picket_cannot_solve_are_counted_and_named_the_gravest_first() {
+fn lists_unsolved_incidents_by_severity() {
     let needing = |name: &str, severity| Incident {
         service: format!("east/pay/{name}"),
         open: true,
@@ -50,16 +50,16 @@ fn incidents_that_picket_cannot_solve_are_counted_and_named_the_gravest_first() 
 #[test]
 fn stop_and_violations_come_first() {
     let line = headline(&safety(2, true), &[], &[], None);
-    assert!(line.text.starts_with("I4 was broken"), "{}", line.text);
-    assert!(line.text.contains("STOP is set: 1 claimed act still runs to its end."), "{}", line.text);
+    assert!(line.text.starts_with("I4 was violated"), "{}", line.text);
+    assert!(line.text.contains("STOP is set: waiting for 1 action in flight."), "{}", line.text);
     assert_eq!(line.tone, Tone::Bad);
 }
 
 #[test]
-fn an_open_breaker_is_said_and_who_must_look() {
+fn reports_open_breaker() {
     let breaker = BreakerView { since: Timestamp(0), why: "5 acts within the hour ended badly".into() };
     let line = headline(&safety(0, false), &[], &[], Some((&"east".into(), &breaker)));
-    assert!(line.text.starts_with("Picket does nothing more in east until somebody has looked: 5 acts"), "{}", line.text);
+    assert!(line.text.starts_with("Picket has paused all actions in east: 5 acts"), "{}", line.text);
     assert_eq!(line.tone, Tone::Asks);
 }
 
@@ -72,7 +72,7 @@ fn a_settled_action_that_did_harm_needs_checking() {
 }
 
 #[test]
-fn stopped_is_said_when_every_fence_is_confirmed() {
+fn reports_stopped_after_all_fences_are_confirmed() {
     let mut stopping = safety(0, true);
     stopping.stop = Stop { set: true, stopping: true, fences_missing: vec!["east".into(), "west".into()], ..Stop::default() };
     let line = headline(&stopping, &[], &[], None);
@@ -83,10 +83,10 @@ fn stopped_is_said_when_every_fence_is_confirmed() {
 }
 
 #[test]
-fn before_the_first_answer_nothing_is_pretended() {
-    let terms = Terms { gate: GateRule::default(), person: "human:kim".into(), fresh_within_ms: 1 };
-    let snapshot = snapshot(&Heard::default(), &terms, Timestamp(5));
-    assert!(snapshot.clock.fault.contains("has not been heard"));
+fn snapshot_before_first_response() {
+    let settings = ViewSettings { gate: GateRule::default(), person: "human:kim".into(), fresh_within_ms: 1 };
+    let snapshot = snapshot(&PolledState::default(), &settings, Timestamp(5));
+    assert!(snapshot.clock.fault.contains("has not responded"));
     assert!(snapshot.safety.agents.is_empty());
     assert_eq!((snapshot.clock.now_ms, snapshot.safety.violations.len()), (5, Invariant::ALL.len()));
 }

@@ -1,10 +1,10 @@
 //! The routes of the HTTP API.
 
-use crate::acts::{Answered, Buttons};
+use crate::commands::{CommandResponse, Buttons};
 use crate::assets;
 use crate::feed::{Feed, Page};
 use crate::guard::{self, Hosts};
-use crate::wire::{Act, Snapshot};
+use crate::wire::{CommandRequest, Snapshot};
 use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -53,28 +53,28 @@ async fn snapshot<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>
     Json(shared.feed.snapshot().as_ref().clone())
 }
 
-async fn stop<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, Json(act): Json<Act>) -> Answered {
+async fn stop<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, Json(act): Json<CommandRequest>) -> CommandResponse {
     shared.buttons.stop(act).await
 }
 
-async fn resume<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, Json(act): Json<Act>) -> Answered {
+async fn resume<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, Json(act): Json<CommandRequest>) -> CommandResponse {
     shared.buttons.resume(act).await
 }
 
 async fn on_entry<H: Coordinator + 'static>(
     State(shared): State<Arc<Shared<H>>>,
     Path((id, verb)): Path<(String, String)>,
-    Json(act): Json<Act>,
-) -> Answered {
+    Json(act): Json<CommandRequest>,
+) -> CommandResponse {
     shared.buttons.on_entry(id, &verb, act).await
 }
 
 async fn events<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, headers: HeaderMap) -> Response {
-    let Ok(place) = shared.listeners.clone().try_acquire_owned() else {
-        return (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "5")], "Too many pages listen. Close one.\n").into_response();
+    let Ok(slot) = shared.listeners.clone().try_acquire_owned() else {
+        return (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "5")], "Too many dashboard pages are open. Close one.\n").into_response();
     };
     let seen = headers.get("last-event-id").and_then(|id| id.to_str().ok()).and_then(|id| id.parse().ok());
-    let stream = follow(shared.feed.clone(), seen, shared.closing.clone(), place);
+    let stream = follow(shared.feed.clone(), seen, shared.closing.clone(), slot);
     Sse::new(stream).keep_alive(KeepAlive::new().interval(Duration::from_secs(15))).into_response()
 }
 
@@ -83,7 +83,7 @@ struct Follower {
     seen: Option<u64>,
     changed: watch::Receiver<u64>,
     closing: watch::Receiver<bool>,
-    _place: OwnedSemaphorePermit,
+    _slot: OwnedSemaphorePermit,
 }
 
 /// Streams the snapshot (or the changes that the page missed) and then each new change. The stream
@@ -92,10 +92,10 @@ fn follow(
     feed: Arc<Feed>,
     seen: Option<u64>,
     closing: watch::Receiver<bool>,
-    place: OwnedSemaphorePermit,
+    slot: OwnedSemaphorePermit,
 ) -> impl Stream<Item = Result<Event, Infallible>> {
     let changed = feed.watch();
-    let follower = Follower { feed, seen, changed, closing, _place: place };
+    let follower = Follower { feed, seen, changed, closing, _slot: slot };
     stream::unfold(follower, |mut f| async move {
         loop {
             if *f.closing.borrow() {

@@ -481,7 +481,7 @@ pub struct Change {
 /// The body of a request that a button sends.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Act {
+pub struct CommandRequest {
     /// The coordinator carries out each id only once; a retry uses the same id.
     pub request_id: String,
     /// The digest of the entry that was shown (approve, deny, undo).
@@ -497,7 +497,7 @@ pub struct Act {
 /// The answer to a button.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct ActAnswer {
+pub struct CommandResult {
     /// True if the command was carried out.
     pub done: bool,
     /// If not: the reason, and what to do.

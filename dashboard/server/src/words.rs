@@ -63,11 +63,11 @@ pub const fn reversibility(kind: Reversibility) -> &'static str {
 pub fn abstention(why: &Abstention) -> String {
     match why {
         Abstention::UnknownCause => "nothing in the catalogue explains the evidence".to_owned(),
-        Abstention::LowConfidence { percent } => format!("the best candidate is only {percent} % sure"),
-        Abstention::Ambiguous { between: [one, other] } => format!("{} and {} explain it about as well", cause(*one), cause(*other)),
+        Abstention::LowConfidence { percent } => format!("confidence in the best candidate is only {percent} %"),
+        Abstention::Ambiguous { between: [one, other] } => format!("{} and {} are about equally likely", cause(*one), cause(*other)),
         Abstention::Contradicted { why } | Abstention::SelfHealing { why } | Abstention::TooEarly { why } => why.clone(),
         Abstention::Stale => "the evidence is too old".to_owned(),
-        Abstention::AwaitingOpinion => "models are being asked about it".to_owned(),
+        Abstention::AwaitingOpinion => "waiting for the models' opinions".to_owned(),
         Abstention::LeftToPerson => "it has no remedy for this".to_owned(),
     }
 }
@@ -78,37 +78,37 @@ pub const fn rule(rule: LimitRule) -> &'static str {
     match rule {
         LimitRule::FleetBudget => "pods disrupted stay within the fleet's budget",
         LimitRule::ServiceShare => "services disrupted at once stay within their share",
-        LimitRule::Cooldown => "no second act of this kind within the cooldown",
+        LimitRule::Cooldown => "no second action of this kind within the cooldown",
         LimitRule::BlastRadius => "a failure stays within the blast radius",
         LimitRule::Confidence => "confidence is high enough",
         LimitRule::StaleFacts => "the observer's facts are fresh",
         LimitRule::StaleEvidence => "the evidence is fresh",
-        LimitRule::Protected => "picket may touch the service",
-        LimitRule::ForeignRollout => "nobody else's rollout is in progress",
-        LimitRule::ReplicaFloor => "a replica stays for those who depend on it",
-        LimitRule::ReplicaCeiling => "one act adds no more replicas than a load explains",
-        LimitRule::OpenActions => "open acts of the cluster stay within their number",
+        LimitRule::Protected => "the service is not protected",
+        LimitRule::ForeignRollout => "no other rollout is in progress",
+        LimitRule::ReplicaFloor => "a replica remains for dependent services",
+        LimitRule::ReplicaCeiling => "the action adds no more replicas than the load requires",
+        LimitRule::OpenActions => "open actions in the cluster stay within the limit",
         LimitRule::UnknownService => "the observer knows the service",
-        LimitRule::TargetBusy => "no other act on the target is under way",
-        LimitRule::NotAllowed => "the agent may do this kind of act",
-        LimitRule::DeniedByHuman => "a person agrees",
+        LimitRule::TargetBusy => "no other action on the target is in progress",
+        LimitRule::NotAllowed => "the agent may perform this kind of action",
+        LimitRule::DeniedByHuman => "no person has denied it",
         LimitRule::Stopped => "STOP is not set",
-        LimitRule::Capacity => "the coordinator has room",
+        LimitRule::Capacity => "the coordinator has capacity",
         LimitRule::Malformed => "every value is well formed",
         LimitRule::UserPolicy => "the user's policy allows it",
         LimitRule::ChangeFreeze => "changes are not frozen",
-        LimitRule::RateLimit => "acts of the hour stay within their number",
+        LimitRule::RateLimit => "actions per hour stay within the limit",
         LimitRule::BreakerOpen => "the cluster's breaker is closed",
-        LimitRule::Oscillation => "it takes back no act of the last hour",
+        LimitRule::Oscillation => "it reverses no action of the last hour",
         LimitRule::ColdStart => "the cluster has been watched for long enough",
-        LimitRule::DisruptionBudget => "PodDisruptionBudgets let the pods go",
+        LimitRule::DisruptionBudget => "PodDisruptionBudgets allow the disruption",
         LimitRule::Restoring => "the coordinator was released after its restore",
-        LimitRule::Deposed => "the leader still leads",
-        LimitRule::DeniedBefore => "nobody has denied it for this incident",
+        LimitRule::Deposed => "the leader has not changed",
+        LimitRule::DeniedBefore => "it was not denied earlier in this incident",
         LimitRule::Guarded => "the cluster does not depend on the workload",
-        LimitRule::LastReadyPod => "a ready pod of the workload stays",
-        LimitRule::NotPossible => "the cluster takes the change",
-        LimitRule::NotNeeded => "the trouble is still there",
+        LimitRule::LastReadyPod => "the workload keeps a ready pod",
+        LimitRule::NotPossible => "the cluster accepts the change",
+        LimitRule::NotNeeded => "the problem still exists",
     }
 }
 
@@ -149,10 +149,10 @@ pub fn state(of: EntryState, helped: Option<bool>) -> State {
         EntryState::Permitted => ("permitted", Tone::Acting),
         EntryState::Claimed => ("acting", Tone::Acting),
         EntryState::Observing => ("applied, checking", Tone::Acting),
-        EntryState::Inconclusive => ("inconclusive: look", Tone::Asks),
+        EntryState::Inconclusive => ("inconclusive: please check", Tone::Asks),
         EntryState::Undoing => ("being undone", Tone::Acting),
-        EntryState::Indeterminate => ("not knowable: resolve", Tone::Bad),
-        EntryState::UndoFailed => ("undo failed: resolve", Tone::Bad),
+        EntryState::Indeterminate => ("outcome unknown: please resolve", Tone::Bad),
+        EntryState::UndoFailed => ("undo failed: please resolve", Tone::Bad),
         EntryState::Settled => match helped {
             Some(true) => ("fixed", Tone::Good),
             Some(false) => ("no effect", Tone::Bad),
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_state_has_words_and_ends_where_the_table_ends() {
+    fn every_state_has_label_and_terminal_flag() {
         for of in EntryState::ALL {
             let state = state(of, None);
             assert!(!state.words.is_empty() && !state.id.is_empty());
@@ -187,13 +187,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_still_watched_says_for_how_long() {
+    fn too_early_abstention_shows_reason() {
         let why = "watched for 3 of 14 days";
         assert_eq!(abstention(&Abstention::TooEarly { why: why.into() }), why);
     }
 
     #[test]
-    fn only_an_act_that_helped_is_shown_as_a_success() {
+    fn only_helpful_action_is_shown_as_success() {
         let good: Vec<_> = [None, Some(false), Some(true)].map(|helped| state(EntryState::Settled, helped).tone == Tone::Good).into();
         assert_eq!(good, [false, false, true]);
         assert!(EntryState::ALL.into_iter().all(|of| state(of, None).tone != Tone::Good));

@@ -3,7 +3,7 @@
 
 mod fake;
 
-use fake::{Running, story};
+use fake::{Running, samples};
 use picket_core::coordination::Command;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Outcome;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
-const ACT: &str = "content-type: application/json\r\nx-picket: 1\r\n";
+const COMMAND_HEADERS: &str = "content-type: application/json\r\nx-picket: 1\r\n";
 
 async fn open(running: &Running, request: &str, headers: &str, body: &str) -> TcpStream {
     let mut stream = TcpStream::connect(running.address).await.unwrap();
@@ -78,29 +78,29 @@ impl Events {
 }
 
 #[tokio::test]
-async fn a_reader_gets_everything_then_changes_and_resumes_without_a_gap() {
+async fn event_stream_resumes_without_gap() {
     let running = fake::start().await;
     let mut events = Events::listen(&running, None).await;
     let (event, first, data) = events.next().await;
     assert_eq!(event, "snapshot");
     assert_eq!(serde_json::from_str::<Snapshot>(&data).unwrap().safety.violations.len(), 13);
 
-    story::tell(&running.bus, &story::detected("inc-1", "cart")).await;
+    samples::publish(&running.bus, &samples::detected("inc-1", "cart")).await;
     let seen = events.until(|d| d.incidents.iter().any(|i| i.id == "inc-1")).await;
     assert!(seen > first);
     drop(events);
 
-    story::tell(&running.bus, &story::detected("inc-2", "search")).await;
+    samples::publish(&running.bus, &samples::detected("inc-2", "search")).await;
     let mut again = Events::listen(&running, Some(seen)).await;
     let (event, next, data) = again.next().await;
-    assert_eq!((event.as_str(), next), ("delta", seen + 1), "no change is missed and none told twice");
+    assert_eq!((event.as_str(), next), ("delta", seen + 1), "no change is missed or repeated");
     let second = |d: &Delta| d.incidents.iter().any(|i| i.id == "inc-2");
     if !second(&serde_json::from_str(&data).unwrap()) {
         again.until(second).await;
     }
 
     let (event, _, _) = Events::listen(&running, Some(7)).await.next().await;
-    assert_eq!(event, "snapshot", "a number of an earlier process gets everything");
+    assert_eq!(event, "snapshot", "an event id from an earlier process gets a full snapshot");
     running.end().await;
 }
 
@@ -108,105 +108,105 @@ async fn a_reader_gets_everything_then_changes_and_resumes_without_a_gap() {
 async fn a_person_approves_exactly_what_was_shown() {
     let running = fake::start().await;
     let mut events = Events::listen(&running, None).await;
-    let record = story::diagnosed(story::detected("inc-1", "cart"), "cart runs out of memory.");
+    let record = samples::diagnosed(samples::detected("inc-1", "cart"), "cart runs out of memory.");
     assert_eq!(events.next().await.0, "snapshot", "a change before the snapshot is part of it");
-    running.coordinator.put(story::entry("act-1", &record, EntryState::AwaitingApproval, Severity::Two));
+    running.coordinator.put(samples::entry("act-1", &record, EntryState::AwaitingApproval, Severity::Two));
     events.until(|d| d.entries.iter().any(|e| e.id == "act-1")).await;
     let shown = snapshot(&running).await;
     let entry = &shown.entries[0];
     assert_eq!(entry.can, ["approve", "deny"]);
-    assert_eq!(entry.asked_because, "you are asked because severity is 2");
+    assert_eq!(entry.asked_because, "approval is required because severity is 2");
     assert!(shown.headline.text.contains("1 fix needs your approval"), "{}", shown.headline.text);
 
     let body = |digest: &str| format!(r#"{{"request_id":"0123456789","digest":"{digest}","stop_epoch":0}}"#);
-    let (status, text) = ask(&running, "POST /api/entries/act-1/approve", ACT, &body("another")).await;
+    let (status, text) = ask(&running, "POST /api/entries/act-1/approve", COMMAND_HEADERS, &body("another")).await;
     assert_eq!(status, 409, "{text}");
     for _ in 0..2 {
-        let (status, text) = ask(&running, "POST /api/entries/act-1/approve", ACT, &body(&entry.digest)).await;
+        let (status, text) = ask(&running, "POST /api/entries/act-1/approve", COMMAND_HEADERS, &body(&entry.digest)).await;
         assert_eq!(status, 200, "{text}");
     }
-    let (status, _) = ask(&running, "POST /api/entries/act-9/approve", ACT, &body(&entry.digest)).await;
+    let (status, _) = ask(&running, "POST /api/entries/act-9/approve", COMMAND_HEADERS, &body(&entry.digest)).await;
     assert_eq!(status, 404);
-    let heard = running.coordinator.heard();
-    assert_eq!(heard.len(), 1, "a retry is answered, not done again: {heard:?}");
-    assert!(matches!(&heard[0], Command::Approve { digest, stop_epoch: 0, .. } if digest.0 == entry.digest));
+    let commands = running.coordinator.commands();
+    assert_eq!(commands.len(), 1, "a retry is answered, not done again: {commands:?}");
+    assert!(matches!(&commands[0], Command::Approve { digest, stop_epoch: 0, .. } if digest.0 == entry.digest));
     events.until(|d| d.entries.iter().any(|e| e.state.id == "approved")).await;
     running.end().await;
 }
 
 #[tokio::test]
-async fn an_incident_without_a_ledger_entry_that_needs_a_person_is_in_the_headline() {
+async fn headline_names_unsolved_incident() {
     let running = fake::start().await;
     let mut events = Events::listen(&running, None).await;
     events.next().await;
-    let mut record = story::abstained("inc-1", "payment-api");
+    let mut record = samples::abstained("inc-1", "payment-api");
     record.needs_person_since = Some(fake::now());
-    story::tell(&running.bus, &record).await;
+    samples::publish(&running.bus, &record).await;
     events.until(|d| d.incidents.iter().any(|i| i.needs_person_since_ms.is_some())).await;
     let shown = snapshot(&running).await;
     assert_eq!(shown.headline.text, "1 open incident. 1 incident needs a person: payment-api.");
     assert_eq!((shown.headline.tone, shown.incidents[0].state.tone), (Tone::Asks, Tone::Asks));
 
     // Once the incident's entry waits for an approval, only the entry asks the person.
-    running.coordinator.put(story::entry("act-1", &record, EntryState::AwaitingApproval, Severity::Three));
+    running.coordinator.put(samples::entry("act-1", &record, EntryState::AwaitingApproval, Severity::Three));
     record.entry = Some("act-1".into());
-    story::tell(&running.bus, &record).await;
+    samples::publish(&running.bus, &record).await;
     events.until(|d| d.incidents.iter().any(|i| i.needs_person_since_ms.is_none())).await;
     assert_eq!(snapshot(&running).await.headline.text, "1 open incident. 1 fix needs your approval.");
     running.end().await;
 }
 
 #[tokio::test]
-async fn an_act_that_did_not_help_is_no_success() {
+async fn ineffective_action_is_not_a_success() {
     let running = fake::start().await;
-    let mut record = story::diagnosed(story::detected("inc-1", "reports"), "reports is stuck.");
-    let mut entry = story::entry("act-1", &record, EntryState::Settled, Severity::Three);
+    let mut record = samples::diagnosed(samples::detected("inc-1", "reports"), "reports is stuck.");
+    let mut entry = samples::entry("act-1", &record, EntryState::Settled, Severity::Three);
     entry.outcome = Some(Outcome::NoEffect { why: "p95 is still 2305 ms".into() });
     running.coordinator.put(entry);
     record.entry = Some("act-1".into());
     let mut events = Events::listen(&running, None).await;
     events.next().await;
-    story::tell(&running.bus, &story::resolved(record)).await;
+    samples::publish(&running.bus, &samples::resolved(record)).await;
     events.until(|d| d.incidents.iter().any(|i| !i.open)).await;
     let shown = snapshot(&running).await;
     let (act, incident) = (&shown.entries[0], &shown.incidents[0]);
     assert_eq!((act.state.words.as_str(), act.state.tone), ("no effect", Tone::Bad));
-    assert_eq!(incident.state.words, "resolved", "it passed, and not by what picket did");
+    assert_eq!(incident.state.words, "resolved", "the incident ended without Picket's help");
     assert!(incident.decision.starts_with("It did not help to ") && incident.decision.contains("2305 ms"), "{}", incident.decision);
     running.end().await;
 }
 
 #[tokio::test]
-async fn stop_and_resume_go_through_and_bad_requests_do_not() {
+async fn accepts_stop_and_resume_and_rejects_bad_requests() {
     let running = fake::start().await;
     let id = r#"{"request_id":"stop-0123456"}"#;
     assert_eq!(ask(&running, "POST /api/stop", "content-type: application/json\r\n", id).await.0, 403);
-    assert_eq!(ask(&running, "POST /api/stop", &format!("{ACT}origin: http://evil.example\r\n"), id).await.0, 403);
-    assert_eq!(ask(&running, "POST /api/stop", ACT, r#"{"request_id":"x"}"#).await.0, 400);
-    assert_eq!(ask(&running, "POST /api/stop", ACT, "not json").await.0, 400);
-    assert_eq!(ask(&running, "POST /api/stop", ACT, &format!(r#"{{"why":"{}"}}"#, "x".repeat(20_000))).await.0, 413);
-    assert!(running.coordinator.heard().is_empty());
+    assert_eq!(ask(&running, "POST /api/stop", &format!("{COMMAND_HEADERS}origin: http://evil.example\r\n"), id).await.0, 403);
+    assert_eq!(ask(&running, "POST /api/stop", COMMAND_HEADERS, r#"{"request_id":"x"}"#).await.0, 400);
+    assert_eq!(ask(&running, "POST /api/stop", COMMAND_HEADERS, "not json").await.0, 400);
+    assert_eq!(ask(&running, "POST /api/stop", COMMAND_HEADERS, &format!(r#"{{"why":"{}"}}"#, "x".repeat(20_000))).await.0, 413);
+    assert!(running.coordinator.commands().is_empty());
 
     let mut events = Events::listen(&running, None).await;
     events.next().await;
-    assert_eq!(ask(&running, "POST /api/stop", ACT, id).await.0, 200);
+    assert_eq!(ask(&running, "POST /api/stop", COMMAND_HEADERS, id).await.0, 200);
     events.until(|d| d.safety.as_ref().is_some_and(|s| s.stop.set && s.agents.iter().all(|a| a.phase == "observe"))).await;
     assert!(snapshot(&running).await.headline.text.starts_with("STOP is set"));
     let resume = |shown| format!(r#"{{"request_id":"resume-01234{shown}","stop_epoch":{shown}}}"#);
-    assert_eq!(ask(&running, "POST /api/resume", ACT, &resume(0)).await.0, 409, "the page is older than this STOP");
-    assert_eq!(ask(&running, "POST /api/resume", ACT, &resume(1)).await.0, 200);
+    assert_eq!(ask(&running, "POST /api/resume", COMMAND_HEADERS, &resume(0)).await.0, 409, "the page is older than this STOP");
+    assert_eq!(ask(&running, "POST /api/resume", COMMAND_HEADERS, &resume(1)).await.0, 200);
     events.until(|d| d.safety.as_ref().is_some_and(|s| !s.stop.set)).await;
     running.end().await;
 }
 
 #[tokio::test]
-async fn a_silent_coordinator_and_an_unreadable_record_are_said_not_hidden() {
+async fn survives_unreadable_record_and_reports_outage() {
     use picket_core::ports::Bus as _;
     let running = fake::start().await;
     let mut events = Events::listen(&running, None).await;
     events.next().await;
     running.bus.put("incident.inc-bad", b"{]".to_vec()).await.unwrap();
-    story::tell(&running.bus, &story::detected("inc-1", "cart")).await;
+    samples::publish(&running.bus, &samples::detected("inc-1", "cart")).await;
     events.until(|d| d.incidents.iter().any(|i| i.id == "inc-1")).await;
     assert_eq!(snapshot(&running).await.incidents.len(), 1);
 
@@ -219,11 +219,11 @@ async fn a_silent_coordinator_and_an_unreadable_record_are_said_not_hidden() {
 }
 
 #[tokio::test]
-async fn while_a_source_is_silent_the_headline_says_so_and_ages_go_on() {
+async fn headline_reports_outage_and_clock_advances() {
     let running = fake::start().await;
     let mut events = Events::listen(&running, None).await;
     events.next().await;
-    story::freshen(&running.bus).await;
+    samples::freshen(&running.bus).await;
     let calm = "No open incidents. Nothing needs your approval.";
     events.until(|d| d.headline.as_ref().is_some_and(|h| h.text == calm)).await;
 
@@ -259,7 +259,7 @@ async fn every_answer_carries_the_content_policy() {
 }
 
 #[tokio::test]
-async fn an_address_that_others_can_reach_is_refused() {
+async fn refuses_non_loopback_address() {
     let config = picket_dashboard_server::DashboardConfig { listen: ([0, 0, 0, 0], 0).into(), ..Default::default() };
     let refused = picket_dashboard_server::Dashboard::bind(config).await.err().expect("refused");
     assert!(refused.to_string().contains("127.0.0.1"), "{refused}");

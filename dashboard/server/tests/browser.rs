@@ -4,7 +4,7 @@
 
 mod fake;
 
-use fake::story;
+use fake::samples;
 use picket_core::ledger::EntryState;
 use picket_core::severity::Severity;
 use std::path::Path;
@@ -22,39 +22,39 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
 
     let scene = tokio::spawn(async move {
         let mut beat = tokio::time::interval(Duration::from_millis(300));
-        let asked = story::diagnosed(
-            story::detected("inc-2", "payments"),
+        let asked = samples::diagnosed(
+            samples::detected("inc-2", "payments"),
             "payments loses pods to memory 40 s after each deploy window opens; I propose a higher limit; you are asked because severity is 2.",
         );
-        story::tell(&bus, &story::abstained("inc-1", "search")).await;
-        let mut waiting = story::entry("act-2", &asked, EntryState::AwaitingApproval, Severity::Two);
+        samples::publish(&bus, &samples::abstained("inc-1", "search")).await;
+        let mut waiting = samples::entry("act-2", &asked, EntryState::AwaitingApproval, Severity::Two);
         waiting.history[0].1 = EntryState::AwaitingApproval;
         coordinator.put(waiting);
-        story::tell(&bus, &picket_core::incident_record::IncidentRecord { entry: Some("act-2".into()), ..asked }).await;
+        samples::publish(&bus, &picket_core::incident_record::IncidentRecord { entry: Some("act-2".into()), ..asked }).await;
         // In each round, one incident goes through all its states.
         for round in 3.. {
             let (incident, act) = (format!("inc-{round}"), format!("act-{round}"));
-            let seen = story::detected(&incident, "cart");
-            story::tell(&bus, &seen).await;
+            let seen = samples::detected(&incident, "cart");
+            samples::publish(&bus, &seen).await;
             for _ in 0..3 {
-                story::freshen(&bus).await;
+                samples::freshen(&bus).await;
                 beat.tick().await;
             }
-            let mut known = story::diagnosed(
+            let mut known = samples::diagnosed(
                 seen,
                 "cart lost three pods to memory in 40 s because its limit is too low for its load; I propose to raise the limit to 768 MiB.",
             );
-            coordinator.put(story::entry(&act, &known, EntryState::Permitted, Severity::Three));
+            coordinator.put(samples::entry(&act, &known, EntryState::Permitted, Severity::Three));
             known.entry = Some(act.as_str().into());
-            story::tell(&bus, &known).await;
+            samples::publish(&bus, &known).await;
             for state in [EntryState::Claimed, EntryState::Observing, EntryState::Settled] {
                 for _ in 0..3 {
-                    story::freshen(&bus).await;
+                    samples::freshen(&bus).await;
                     beat.tick().await;
                 }
                 coordinator.advance(&act, state);
             }
-            story::tell(&bus, &story::resolved(known)).await;
+            samples::publish(&bus, &samples::resolved(known)).await;
             if round == 40 {
                 break;
             }
@@ -77,7 +77,7 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
     let said = format!("{}{}", String::from_utf8_lossy(&watched.stdout), String::from_utf8_lossy(&watched.stderr));
     assert!(watched.status.success(), "{said}");
     assert!(out.exists(), "{said}");
-    let stops = running.coordinator.heard().into_iter().filter(|c| matches!(c, picket_core::coordination::Command::Stop { .. })).count();
+    let stops = running.coordinator.commands().into_iter().filter(|c| matches!(c, picket_core::coordination::Command::Stop { .. })).count();
     assert_eq!(stops, 1, "one press, one STOP");
     running.end().await;
 }

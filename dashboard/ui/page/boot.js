@@ -6,6 +6,6 @@ try {
   run();
 } catch (error) {
   const note = document.createElement("p");
-  note.textContent = `The page could not start: ${error}. Reload; if it stays so, build it again with cargo xtask dashboard.`;
+  note.textContent = `The page could not start: ${error}. Reload the page. If the error persists, rebuild it with cargo xtask dashboard.`;
   document.body.append(note);
 }

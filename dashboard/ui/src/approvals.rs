@@ -1,6 +1,6 @@
 //! The panel that lists what waits for a person.
 
-use crate::detail::Answers;
+use crate::detail::EntryButtons;
 use crate::mark::Severity;
 use crate::store::store;
 use crate::wire::{Entry, Incident};
@@ -13,7 +13,7 @@ use leptos::prelude::*;
 pub fn Approvals() -> impl IntoView {
     let store = store();
     let waiting = Memo::new(move |_| store.waiting());
-    let needing = Memo::new(move |_| store.needing());
+    let needing = Memo::new(move |_| store.unsolved_incidents());
     let count = move || waiting.with(Vec::len) + needing.with(Vec::len);
     view! {
         <section class="panel approvals" aria-labelledby="approvals">
@@ -60,7 +60,7 @@ fn Card(entry: Entry) -> impl IntoView {
             <p>{entry.sentence.clone()}</p>
             <p class="small"><span class="asks">"◆ "{entry.asked_because.clone()}</span>" "<span class="quiet num">{left}</span></p>
             <p class="small"><a href=route::incident(&entry.incident)>"Evidence: "{entry.incident.clone()}</a></p>
-            <Answers entry=entry.clone() />
+            <EntryButtons entry=entry.clone() />
         </article>
     }
 }

@@ -1,6 +1,6 @@
 //! The panel with the selected incident: first a summary, then the evidence.
 
-use crate::dialog::{Ask, Verb};
+use crate::dialog::{Confirmation, Verb};
 use crate::evidence::{Anomalies, EvidenceTable, Ranking};
 use crate::mark::{Mark, Severity};
 use crate::store::store;
@@ -15,10 +15,10 @@ pub fn Detail() -> impl IntoView {
     let incident = Memo::new(move |_| id.get().and_then(|id| store.incidents.get(&id)));
     let entry = Memo::new(move |_| incident.with(|i| i.as_ref().and_then(|i| i.entry.clone())).and_then(|id| store.entries.get(&id)));
     view! {
-        <section class="panel detail" aria-label="The incident in view">
+        <section class="panel detail" aria-label="Selected incident">
             <div class="scroll">
                 {move || match incident.get() {
-                    Some(incident) => view! { <Story incident=incident entry=entry /> }.into_any(),
+                    Some(incident) => view! { <IncidentDetail incident=incident entry=entry /> }.into_any(),
                     None => view! { <p class="empty">{empty(id.get())}</p> }.into_any(),
                 }}
             </div>
@@ -28,13 +28,13 @@ pub fn Detail() -> impl IntoView {
 
 fn empty(id: Option<String>) -> String {
     match id {
-        Some(id) => format!("{id} is not among the incidents that are kept here. The audit log has its whole story: picket incident {id}."),
-        None => "The incident in view is told here: a sentence, the evidence for and against, the other candidates, and the decision rule by rule.".to_owned(),
+        Some(id) => format!("The dashboard no longer lists {id}. To read its history in the audit log, run: picket incident {id}."),
+        None => "Select an incident to see its summary, evidence, other possible causes and safety checks.".to_owned(),
     }
 }
 
 #[component]
-fn Story(incident: Incident, entry: Memo<Option<Entry>>) -> impl IntoView {
+fn IncidentDetail(incident: Incident, entry: Memo<Option<Entry>>) -> impl IntoView {
     let diagnosis = incident.diagnosis.clone();
     let others = incident.services.len().saturating_sub(1);
     view! {
@@ -45,28 +45,28 @@ fn Story(incident: Incident, entry: Memo<Option<Entry>>) -> impl IntoView {
                 <span>{incident.agent.clone()}</span>
                 <a href=route::incident(&incident.id)>{incident.id.clone()}</a>
                 <span class="num" title=format::time_in_full(incident.onset_ms)>{format!("began {}", format::time(incident.onset_ms))}</span>
-                <span class="num">{format!("seen {} later", format::span(incident.opened_at_ms - incident.onset_ms))}</span>
+                <span class="num">{format!("detected {} later", format::span(incident.opened_at_ms - incident.onset_ms))}</span>
             </p>
             <p class="sentence">{incident.sentence.clone()}</p>
             <p class="decision"><Mark state=incident.state.clone() /><span>{incident.decision.clone()}</span></p>
-            {move || entry.get().map(|entry| view! { <Answers entry=entry /> })}
+            {move || entry.get().map(|entry| view! { <EntryButtons entry=entry /> })}
         </header>
-        {diagnosis.map(|d| view! { <Proof diagnosis=d /> })}
+        {diagnosis.map(|d| view! { <DiagnosisDetail diagnosis=d /> })}
         {move || entry.get().filter(|e| !e.rules.is_empty()).map(|e| view! { <Rules rules=e.rules.clone() entry=e.id /> })}
-        <h3>"What was seen"</h3>
+        <h3>"Anomalies"</h3>
         <Anomalies anomalies=incident.anomalies.clone() more=incident.anomalies_more />
-        {(others > 0).then(|| view! { <p class="small quiet">"Also on "{incident.services[1..].join(", ")}</p> })}
+        {(others > 0).then(|| view! { <p class="small quiet">"Also affects "{incident.services[1..].join(", ")}</p> })}
     }
 }
 
 /// Shows the buttons for what a person can do with an entry.
 #[component]
-pub fn Answers(entry: Entry) -> impl IntoView {
+pub fn EntryButtons(entry: Entry) -> impl IntoView {
     let store = store();
     let entry = StoredValue::new(entry);
     let press = move |verb| {
         let epoch = store.safety.with_untracked(|s| s.stop.epoch);
-        store.ask.set(Some(entry.with_value(|entry| Ask::about(verb, entry, epoch))));
+        store.ask.set(Some(entry.with_value(|entry| Confirmation::about(verb, entry, epoch))));
     };
     let can = move |verb: &str| entry.with_value(|e| e.can.iter().any(|can| can == verb));
     let any = entry.with_value(|e| !e.can.is_empty());
@@ -75,31 +75,31 @@ pub fn Answers(entry: Entry) -> impl IntoView {
             <p class="answers">
                 {can("approve").then(|| view! { <button class="primary" on:click=move |_| press(Verb::Approve)>"Approve…"</button> })}
                 {can("deny").then(|| view! { <button on:click=move |_| press(Verb::Deny)>"Deny…"</button> })}
-                {can("undo").then(|| view! { <button on:click=move |_| press(Verb::Undo)>"Take it back…"</button> })}
-                <code class="small quiet" title="The digest of exactly this act: what an approval names">{entry.with_value(|e| format::short_digest(&e.digest))}</code>
+                {can("undo").then(|| view! { <button on:click=move |_| press(Verb::Undo)>"Undo…"</button> })}
+                <code class="small quiet" title="An approval applies only to the action with this digest">{entry.with_value(|e| format::short_digest(&e.digest))}</code>
             </p>
         }
     })
 }
 
 #[component]
-fn Proof(diagnosis: Diagnosis) -> impl IntoView {
+fn DiagnosisDetail(diagnosis: Diagnosis) -> impl IntoView {
     let verdict = match (&diagnosis.cause, &diagnosis.abstained) {
-        (Some(cause), _) => format!("{cause} in {}, {} sure", diagnosis.service, format::percent(diagnosis.confidence)),
+        (Some(cause), _) => format!("{cause} in {}, {} confidence", diagnosis.service, format::percent(diagnosis.confidence)),
         (None, Some(why)) => format!("Picket abstains: {why}"),
         (None, None) => "Picket abstains".to_owned(),
     };
     let documents = diagnosis.documents.join(", ");
     let cost = if diagnosis.cost_usd > 0.0 { format!(", {:.3} USD", diagnosis.cost_usd) } else { String::new() };
     view! {
-        <h3>"Why"</h3>
+        <h3>"Diagnosis"</h3>
         <p>{verdict}{diagnosis.action.clone().map(|action| format!("; remedy: {action}"))}"."</p>
         <EvidenceTable evidence=diagnosis.evidence.clone() />
-        <h3>"Why not another cause"</h3>
+        <h3>"Possible causes"</h3>
         <Ranking ranking=diagnosis.ranking.clone() />
         <p class="small quiet">
             {(!documents.is_empty()).then(|| format!("Runbooks: {documents}. "))}
-            {format!("Reasoned by {} in {:.0} ms{cost}, {}.", diagnosis.reasoner, diagnosis.latency_ms, format::time(diagnosis.at_ms))}
+            {format!("Diagnosed by {} in {:.0} ms{cost}, {}.", diagnosis.reasoner, diagnosis.latency_ms, format::time(diagnosis.at_ms))}
         </p>
     }
 }
@@ -107,10 +107,10 @@ fn Proof(diagnosis: Diagnosis) -> impl IntoView {
 #[component]
 fn Rules(rules: Vec<Rule>, entry: String) -> impl IntoView {
     view! {
-        <h3>"The decision, rule by rule"</h3>
+        <h3>"Safety checks"</h3>
         <ul class="rules">
             {rules.into_iter().map(|rule| {
-                let (class, shape, word) = if rule.holds { ("holds", "✓", "holds") } else { ("bad", "▲", "broken") };
+                let (class, shape, word) = if rule.holds { ("holds", "✓", "passed") } else { ("bad", "▲", "failed") };
                 view! {
                     <li class=class>
                         <span class="small" aria-hidden="true">{shape}</span>
@@ -120,6 +120,6 @@ fn Rules(rules: Vec<Rule>, entry: String) -> impl IntoView {
                 }
             }).collect_view()}
         </ul>
-        <p class="small"><a href=route::entry(&entry)>"The entry in the ledger: "{entry.clone()}</a></p>
+        <p class="small"><a href=route::entry(&entry)>"Ledger entry: "{entry.clone()}</a></p>
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::send;
 use crate::store::{Store, store};
-use crate::wire::{Act, Entry};
+use crate::wire::{CommandRequest, Entry};
 use leptos::html;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -34,9 +34,9 @@ impl Verb {
         match self {
             Self::Stop => "Stop everything?",
             Self::Resume => "Resume?",
-            Self::Approve => "Approve this act?",
-            Self::Deny => "Deny this act?",
-            Self::Undo => "Take this act back?",
+            Self::Approve => "Approve this action?",
+            Self::Deny => "Deny this action?",
+            Self::Undo => "Undo this action?",
         }
     }
 
@@ -46,39 +46,39 @@ impl Verb {
             Self::Resume => "Resume",
             Self::Approve => "Approve",
             Self::Deny => "Deny",
-            Self::Undo => "Take it back",
+            Self::Undo => "Undo",
         }
     }
 
-    const fn says(self) -> &'static str {
+    const fn explanation(self) -> &'static str {
         match self {
             Self::Stop => {
-                "Every act that waits or is permitted is cancelled, all agents go to Observe, and nothing new is permitted or claimed until a person \
-                 resumes. Acts already claimed run to their end. Consents given before are void."
+                "All waiting and permitted actions are cancelled, all agents go to Observe, and nothing new is permitted or claimed until a person \
+                 resumes. Actions that are already claimed will finish. Earlier approvals become invalid."
             }
             Self::Resume => {
-                "This STOP, and no later one, is over. Permits may be issued again. Agents stay in Observe until each is promoted or granted its \
-                 phase anew."
+                "This ends the current STOP, but not one that is set later. Permits may be issued again. Agents stay in Observe until each is promoted or granted its \
+                 phase again."
             }
-            Self::Approve => "The agent reads its evidence again; if it still stands and all limits hold, this is done once:",
+            Self::Approve => "The agent checks its evidence again. If it is still valid and all limits are met, Picket runs this action once:",
             Self::Deny => {
-                "This will not be done, and no agent asks for this kind of act on this service again during the incident. Another fix may be proposed:"
+                "Picket will not run this action, and no agent will propose this kind of action for this service again during the incident. Another fix may be proposed:"
             }
-            Self::Undo => "Each field goes back to what it was before, if nobody has changed it since:",
+            Self::Undo => "Picket restores the previous value of each field, unless the field has changed since:",
         }
     }
 }
 
 /// A question in the dialog, with the data that were shown when it was opened.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Ask {
+pub struct Confirmation {
     verb: Verb,
     entry: Option<Entry>,
     stop_epoch: u64,
     request_id: String,
 }
 
-impl Ask {
+impl Confirmation {
     /// Creates a question about the whole system (STOP or resume).
     pub fn all(verb: Verb, stop_epoch: u64) -> Self {
         Self { verb, entry: None, stop_epoch, request_id: send::request_id() }
@@ -114,13 +114,13 @@ pub fn Dialog() -> impl IntoView {
     });
     view! {
         <dialog node_ref=node on:close=move |_| store.ask.set(None) aria-labelledby="ask">
-            {move || store.ask.get().map(|ask| view! { <Question ask=ask /> })}
+            {move || store.ask.get().map(|ask| view! { <ConfirmationForm ask=ask /> })}
         </dialog>
     }
 }
 
 #[component]
-fn Question(ask: Ask) -> impl IntoView {
+fn ConfirmationForm(ask: Confirmation) -> impl IntoView {
     let store = store();
     let (why, keep_undos) = (RwSignal::new(String::new()), RwSignal::new(false));
     let (sending, failed) = (RwSignal::new(false), RwSignal::new(String::new()));
@@ -129,7 +129,7 @@ fn Question(ask: Ask) -> impl IntoView {
     let send = move || {
         let (path, act) = asked.with_value(|ask| {
             let digest = ask.entry.as_ref().map(|e| e.digest.clone()).unwrap_or_default();
-            let act = Act {
+            let act = CommandRequest {
                 request_id: ask.request_id.clone(),
                 digest,
                 stop_epoch: ask.stop_epoch,
@@ -144,15 +144,15 @@ fn Question(ask: Ask) -> impl IntoView {
     view! {
         <form method="dialog" on:submit=move |event| { event.prevent_default(); send(); }>
             <h2 id="ask">{verb.title()}</h2>
-            <p>{verb.says()}</p>
-            {ask.entry.clone().map(|entry| view! { <What entry=entry stop_epoch=ask.stop_epoch /> })}
+            <p>{verb.explanation()}</p>
+            {ask.entry.clone().map(|entry| view! { <ActionSummary entry=entry stop_epoch=ask.stop_epoch /> })}
             {(verb == Verb::Deny).then(|| view! {
-                <label>"Why (on record) "<input id="why" type="text" maxlength="500" on:input=move |event| why.set(event_target_value(&event)) /></label>
+                <label>"Reason (recorded) "<input id="why" type="text" maxlength="500" on:input=move |event| why.set(event_target_value(&event)) /></label>
             })}
             {(verb == Verb::Stop).then(|| view! {
-                <label class="line"><input type="checkbox" on:change=move |event| keep_undos.set(event_target_checked(&event)) />" Let undos go on"</label>
+                <label class="line"><input type="checkbox" on:change=move |event| keep_undos.set(event_target_checked(&event)) />" Allow undos to continue"</label>
             })}
-            <p class="small quiet">{format!("On record as {person}.")}</p>
+            <p class="small quiet">{format!("Recorded as {person}.")}</p>
             {move || (!failed.with(String::is_empty)).then(|| view! { <p class="bad" role="alert">"▲ "{failed.get()}</p> })}
             <p class="answers">
                 <button type="button" on:click=move |_| store.ask.set(None)>"Cancel"</button>
@@ -165,13 +165,13 @@ fn Question(ask: Ask) -> impl IntoView {
 }
 
 #[component]
-fn What(entry: Entry, stop_epoch: u64) -> impl IntoView {
+fn ActionSummary(entry: Entry, stop_epoch: u64) -> impl IntoView {
     view! {
         <dl class="what">
-            <dt>"Act"</dt><dd><b>{entry.action.clone()}</b></dd>
-            <dt>"Because"</dt><dd>{entry.sentence.clone()}</dd>
+            <dt>"Action"</dt><dd><b>{entry.action.clone()}</b></dd>
+            <dt>"Reason"</dt><dd>{entry.sentence.clone()}</dd>
             <dt>"Pods"</dt><dd class="num">{format!("{} unavailable at the same time, at most", entry.cost_pods)}</dd>
-            <dt>"Taken back"</dt><dd>{match entry.reversibility.as_str() { "exact" => "exactly, field by field", "compensating" => "by another act", _ => "not possible" }}</dd>
+            <dt>"Undo"</dt><dd>{match entry.reversibility.as_str() { "exact" => "exactly, field by field", "compensating" => "by a compensating action", _ => "not possible" }}</dd>
             <dt>"Digest"</dt><dd><code class="break">{entry.digest.clone()}</code></dd>
             <dt>"Stop epoch"</dt><dd class="num">{stop_epoch}</dd>
         </dl>
@@ -180,7 +180,7 @@ fn What(entry: Entry, stop_epoch: u64) -> impl IntoView {
 
 /// Sends the command. A repeated press sends the same request id, so the command
 /// is carried out only once.
-fn press(store: Store, path: String, act: Act, sending: RwSignal<bool>, failed: RwSignal<String>) {
+fn press(store: Store, path: String, act: CommandRequest, sending: RwSignal<bool>, failed: RwSignal<String>) {
     if sending.get_untracked() {
         return;
     }

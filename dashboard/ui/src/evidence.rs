@@ -11,17 +11,17 @@ const BAR: f64 = 36.0;
 #[component]
 pub fn EvidenceTable(evidence: Vec<Evidence>) -> impl IntoView {
     if evidence.is_empty() {
-        return view! { <p class="empty">"No evidence was cited; without it nothing is claimed."</p> }.into_any();
+        return view! { <p class="empty">"The diagnosis cites no evidence."</p> }.into_any();
     }
     let heaviest = evidence.iter().map(|e| e.weight.abs()).fold(0.1, f64::max);
     view! {
         <table class="evidence">
             <thead>
                 <tr>
-                    <th scope="col" title="What it adds to the log-odds of the cause; negative speaks against">"Weight"</th>
+                    <th scope="col" title="Contribution to the log-odds of the cause; negative values count against it">"Weight"</th>
                     <th scope="col">"Evidence"</th>
-                    <th scope="col">"From"</th>
-                    <th scope="col">"At"</th>
+                    <th scope="col">"Source"</th>
+                    <th scope="col">"Time"</th>
                 </tr>
             </thead>
             <tbody>{evidence.into_iter().map(|e| evidence_row(e, heaviest)).collect_view()}</tbody>
@@ -55,7 +55,7 @@ fn evidence_row(of: Evidence, heaviest: f64) -> impl IntoView {
 #[component]
 pub fn Ranking(ranking: Vec<Candidate>) -> impl IntoView {
     if ranking.is_empty() {
-        return view! { <p class="empty">"No candidate came into question."</p> }.into_any();
+        return view! { <p class="empty">"No possible cause was found."</p> }.into_any();
     }
     view! {
         <table class="ranking">
@@ -78,7 +78,7 @@ pub fn Ranking(ranking: Vec<Candidate>) -> impl IntoView {
 #[component]
 pub fn Anomalies(anomalies: Vec<Anomaly>, more: usize) -> impl IntoView {
     if anomalies.is_empty() {
-        return view! { <p class="empty">"Nothing deviates any more."</p> }.into_any();
+        return view! { <p class="empty">"No current anomalies."</p> }.into_any();
     }
     view! {
         <table>
@@ -87,8 +87,8 @@ pub fn Anomalies(anomalies: Vec<Anomaly>, more: usize) -> impl IntoView {
                     <th scope="col">"Since"</th>
                     <th scope="col">"Service"</th>
                     <th scope="col">"Symptom"</th>
-                    <th scope="col" class="right" title="In the unit of the series">"Seen"</th>
-                    <th scope="col" class="right">"Usual"</th>
+                    <th scope="col" class="right" title="In the unit of the series">"Observed"</th>
+                    <th scope="col" class="right">"Expected"</th>
                     <th scope="col" class="right" title="How many standard deviations from the learned baseline">"σ"</th>
                 </tr>
             </thead>

@@ -10,7 +10,7 @@ use leptos::prelude::*;
 pub fn Gates() -> impl IntoView {
     let store = store();
     view! {
-        <section class="gates" aria-label="Gates: what each agent has earned">
+        <section class="gates" aria-label="Promotion gates">
             {move || store.safety.with(|s| s.agents.iter().map(card).collect_view())}
         </section>
     }
@@ -19,7 +19,7 @@ pub fn Gates() -> impl IntoView {
 fn card(agent: &Agent) -> impl IntoView + use<> {
     let gate = &agent.gate;
     let counts = format!(
-        "{} of {} episodes right, {} asked for; {} without a diagnosis, coverage {} ({} asked for).",
+        "{} of {} episodes correct ({} required); {} without a diagnosis, coverage {} ({} required).",
         gate.correct,
         gate.episodes,
         gate.episodes_min,
@@ -28,7 +28,7 @@ fn card(agent: &Agent) -> impl IntoView + use<> {
         format::percent(gate.coverage_min)
     );
     let missing = if gate.missing.is_empty() {
-        "Nothing is missing: the next phase is earned, and a person may grant it.".to_owned()
+        "All requirements are met. You can promote this agent to the next phase.".to_owned()
     } else {
         format!("Still missing: {}.", gate.missing.join("; "))
     };
@@ -42,8 +42,8 @@ fn card(agent: &Agent) -> impl IntoView + use<> {
                 <h2>{agent.title.clone()}</h2>
                 <span class="small quiet">{agent.phase.clone()}{agent.by_fiat.then_some(", granted for the demonstration, not earned")}</span>
             </div>
-            <p class="small" title="Anytime-valid 95 % interval: looking often does not spend the guarantee">{accuracy}</p>
-            {picture(gate)}
+            <p class="small" title="Anytime-valid 95 % interval: it remains valid however often it is checked">{accuracy}</p>
+            {accuracy_chart(gate)}
             <p class="small">{counts}</p>
             <p class="small quiet">{missing}</p>
         </article>
@@ -57,7 +57,7 @@ const SIDE: f64 = 16.0;
 
 /// Draws the accuracy's confidence interval as a band, the estimate as a tick and
 /// the threshold as a line.
-fn picture(gate: &Gate) -> impl IntoView + use<> {
+fn accuracy_chart(gate: &Gate) -> impl IntoView + use<> {
     let left = if gate.low >= 0.5 && gate.episodes > 0 { 0.5 } else { 0.0 };
     let x = move |share: f64| SIDE + (share.clamp(left, 1.0) - left) / (1.0 - left) * (WIDTH - 2.0 * SIDE);
     let (low, high, threshold) = (x(gate.low), x(gate.high), x(gate.threshold));
@@ -90,7 +90,7 @@ pub fn Invariants() -> impl IntoView {
         <section class="panel" aria-labelledby="invariants">
             <div class="panel-head">
                 <h2 id="invariants">"Invariants"</h2>
-                <span class="small quiet">"what is always true, and how often it was not"</span>
+                <span class="small quiet">"safety guarantees and how often each was violated"</span>
             </div>
             <table class="invariants">
                 <tbody>

@@ -12,14 +12,14 @@ pub fn Incidents() -> impl IntoView {
     let list = store.incidents;
     let open = move || list.items.with(|items| items.values().filter(|i| i.open).count());
     let pill = move || {
-        let fresh = list.fresh();
+        let fresh = list.unlisted_count();
         (fresh > 0).then(|| {
             let text = if fresh == 1 { "1 new incident: show".to_owned() } else { format!("{fresh} new incidents: show") };
             view! { <button class="pill" id="fresh" on:click=move |_| list.arrange(incident_rank)>{text}</button> }
         })
     };
     view! {
-        <section class="panel incidents" aria-labelledby="incidents" on:mouseenter=move |_| list.held.set(true) on:mouseleave=move |_| list.held.set(false)>
+        <section class="panel incidents" aria-labelledby="incidents" on:mouseenter=move |_| list.frozen.set(true) on:mouseleave=move |_| list.frozen.set(false)>
             <div class="panel-head">
                 <h2 id="incidents">"Incidents"</h2>
                 <span class="small quiet">{move || format!("{} open", open())}</span>
@@ -36,7 +36,7 @@ pub fn Incidents() -> impl IntoView {
                     let text = if store.filter.with(String::is_empty) {
                         "No incident yet. When a service leaves its baseline, its incident appears here with the cause, the evidence and what is done about it."
                     } else {
-                        "No incident fits the search. Clear it to see them all."
+                        "No incident matches the search. Clear it to see all incidents."
                     };
                     view! { <p class="empty">{text}</p> }
                 })}

@@ -1,6 +1,6 @@
 //! Keyboard shortcuts: `g o`, `g i`, `/`, `j`, `k`, `enter`, `a`, `d`.
 
-use crate::dialog::{Ask, Verb};
+use crate::dialog::{Confirmation, Verb};
 use crate::route;
 use crate::store::Store;
 use leptos::ev::keydown;
@@ -80,7 +80,7 @@ fn step(store: Store, by: isize) {
         return;
     }
     // The person is now using the list, so its rows must not move.
-    store.incidents.held.set(true);
+    store.incidents.frozen.set(true);
     let now = store.cursor.get_untracked().and_then(|id| ids.iter().position(|other| *other == id));
     let next = match now {
         None => 0,
@@ -99,6 +99,6 @@ fn answer(store: Store, verb: Verb) {
     let here = untrack(|| store.selected());
     let entry = waiting.iter().find(|e| Some(&e.incident) == here.as_ref()).or_else(|| waiting.first());
     if let Some(entry) = entry {
-        store.ask.set(Some(Ask::about(verb, entry, store.safety.with_untracked(|s| s.stop.epoch))));
+        store.ask.set(Some(Confirmation::about(verb, entry, store.safety.with_untracked(|s| s.stop.epoch))));
     }
 }

@@ -11,20 +11,20 @@ pub fn Leases() -> impl IntoView {
     view! {
         <section class="panel leases" aria-labelledby="leases">
             <div class="panel-head">
-                <h2 id="leases" title="A lease gives one act at a time a namespace to itself">"Leases"</h2>
+                <h2 id="leases" title="A lease gives one action exclusive access to a namespace">"Leases"</h2>
                 <span class="small quiet num">{move || store.leases.with(Vec::len)}</span>
             </div>
             <div class="scroll">
                 {move || store.leases.with(Vec::is_empty).then(|| view! {
-                    <p class="empty">"Nobody holds a lease. One appears while an act has a namespace to itself."</p>
+                    <p class="empty">"No active leases. A lease appears here while an action has exclusive access to a namespace."</p>
                 })}
                 <table class:gone=move || store.leases.with(Vec::is_empty)>
                     <thead>
                         <tr>
                             <th scope="col">"Scope"</th>
                             <th scope="col">"Holder"</th>
-                            <th scope="col" class="right" title="Fencing token: of one scope it only rises, and a target refuses a lower one">"Token"</th>
-                            <th scope="col" class="right">"Ends"</th>
+                            <th scope="col" class="right" title="Fencing token: it only increases within a scope, and a target rejects lower tokens">"Token"</th>
+                            <th scope="col" class="right">"Expires in"</th>
                         </tr>
                     </thead>
                     <tbody>
@@ -51,7 +51,7 @@ fn Row(lease: Lease) -> impl IntoView {
     view! {
         <tr>
             <td class="break">{lease.scope.clone()}</td>
-            <td class="break">{holder}{(waiting > 0).then(|| view! { <span class="small quiet">{format!(", {waiting} wait")}</span> })}</td>
+            <td class="break">{holder}{(waiting > 0).then(|| view! { <span class="small quiet">{format!(", {waiting} waiting")}</span> })}</td>
             <td class="num right">{lease.token}</td>
             <td class="num right">{move || format::span(ends - store.clock.with(|c| c.now_ms))}</td>
         </tr>

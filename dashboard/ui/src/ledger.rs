@@ -1,7 +1,7 @@
 //! The ledger: all actions in progress and the newest finished ones, each
 //! with its history of states.
 
-use crate::detail::Answers;
+use crate::detail::EntryButtons;
 use crate::mark::{Mark, Severity};
 use crate::route::Route;
 use crate::store::{entry_rank, store};
@@ -13,35 +13,35 @@ use leptos::prelude::*;
 pub fn Ledger() -> impl IntoView {
     let store = store();
     let list = store.entries;
-    let flying = move || list.items.with(|items| items.values().filter(|e| !e.state.over).count());
+    let in_flight = move || list.items.with(|items| items.values().filter(|e| !e.state.over).count());
     let pill = move || {
-        let fresh = list.fresh();
+        let fresh = list.unlisted_count();
         (fresh > 0).then(|| {
             let text = if fresh == 1 { "1 new entry: show".to_owned() } else { format!("{fresh} new entries: show") };
             view! { <button class="pill" on:click=move |_| list.arrange(entry_rank)>{text}</button> }
         })
     };
     view! {
-        <section class="panel ledger" aria-labelledby="ledger" on:mouseenter=move |_| list.held.set(true) on:mouseleave=move |_| list.held.set(false)>
+        <section class="panel ledger" aria-labelledby="ledger" on:mouseenter=move |_| list.frozen.set(true) on:mouseleave=move |_| list.frozen.set(false)>
             <div class="panel-head">
-                <h2 id="ledger" title="Every proposal becomes an entry; no act exists outside it">"Ledger"</h2>
-                <span class="small quiet">{move || format!("{} in flight", flying())}</span>
+                <h2 id="ledger" title="Every proposal and every action has an entry in the ledger">"Ledger"</h2>
+                <span class="small quiet">{move || format!("{} in flight", in_flight())}</span>
                 {pill}
             </div>
             <div class="scroll">
                 {move || list.order.with(Vec::is_empty).then(|| view! {
-                    <p class="empty">"No entry yet. Every proposal of an agent becomes one, also those that are denied or only recorded."</p>
+                    <p class="empty">"No entries yet. Every proposal appears here, even if it is denied or only recorded."</p>
                 })}
                 <table class:gone=move || list.order.with(Vec::is_empty)>
                     <thead>
                         <tr>
                             <th scope="col">"Entry"</th>
                             <th scope="col">"State"</th>
-                            <th scope="col">"Act"</th>
-                            <th scope="col">"Because"</th>
+                            <th scope="col">"Action"</th>
+                            <th scope="col">"Cause"</th>
                             <th scope="col" class="right" title="Pods reserved from the fleet's disruption budget">"Pods"</th>
                             <th scope="col" class="right">"Token"</th>
-                            <th scope="col">"Way"</th>
+                            <th scope="col">"History"</th>
                         </tr>
                     </thead>
                     <For each=move || list.order.get() key=Clone::clone let(id)>
@@ -62,37 +62,37 @@ fn Rows(id: String) -> impl IntoView {
     view! {
         <tbody id=format!("entry-{id}") data-entry=id.clone() data-state=move || entry.with(|e| e.state.id.clone()) class:chosen=open>
             <tr>{move || entry.with(|e| cells(e, open.get()))}</tr>
-            {move || open.get().then(|| view! { <tr><td colspan="7">{move || inside(entry.get())}</td></tr> })}
+            {move || open.get().then(|| view! { <tr><td colspan="7">{move || details(entry.get())}</td></tr> })}
         </tbody>
     }
 }
 
 fn cells(of: &Entry, open: bool) -> impl IntoView + use<> {
     let tokens = of.tokens.iter().map(|(_, token)| token.to_string()).collect::<Vec<_>>().join(", ");
-    let way = of.history.iter().map(|(_, state)| state.id.replace('_', " ")).collect::<Vec<_>>().join(" → ");
+    let history = of.history.iter().map(|(_, state)| state.id.replace('_', " ")).collect::<Vec<_>>().join(" → ");
     let made = of.history.first().map(|(at, _)| *at).unwrap_or_default();
     let address = if open { "#/ledger".to_owned() } else { route::entry(&of.id) };
     view! {
         <td class="num nowrap"><a href=address aria-expanded=open.to_string()>{of.id.clone()}</a>" "<span class="small quiet">{format::time(made)}</span></td>
-        <td class="nowrap"><Mark state=of.state.clone() />{of.paging.then(|| view! { <span class="small asks">" pages"</span> })}</td>
+        <td class="nowrap"><Mark state=of.state.clone() />{of.paging.then(|| view! { <span class="small asks">" paging"</span> })}</td>
         <td><Severity grade=of.severity />" "{of.action.clone()}</td>
         <td class="small quiet">{of.cause.clone()}" "<span class="num">{format::percent(of.confidence)}</span>", "{of.agent.clone()}</td>
         <td class="num right">{of.cost_pods}</td>
         <td class="num right">{tokens}</td>
-        <td class="small quiet">{way}</td>
+        <td class="small quiet">{history}</td>
     }
 }
 
-fn inside(of: Entry) -> impl IntoView {
+fn details(of: Entry) -> impl IntoView {
     let first = of.history.first().map_or(0, |(at, _)| *at);
     let facts = [
         ("Incident", of.incident.clone()),
         ("Digest", of.digest.clone()),
         (
-            "Taken back",
+            "Undo",
             match of.reversibility.as_str() {
                 "exact" => "exactly, field by field".to_owned(),
-                "compensating" => "by another act that makes up for it".to_owned(),
+                "compensating" => "by a compensating action".to_owned(),
                 _ => "not possible".to_owned(),
             },
         ),
@@ -108,7 +108,7 @@ fn inside(of: Entry) -> impl IntoView {
     view! {
         <div class="inside">
             <p>{of.sentence.clone()}</p>
-            <Answers entry=of.clone() />
+            <EntryButtons entry=of.clone() />
             <ol class="way">
                 {of.history.iter().map(|(at, state)| view! {
                     <li><Mark state=state.clone() /><span class="small quiet num" title=format::time_in_full(*at)>{format!("{} (+{})", format::time(*at), format::span(at - first))}</span></li>

@@ -16,38 +16,38 @@ const REOPEN: Duration = Duration::from_secs(3);
 /// per second, or one every few seconds while it waits for the coordinator or the bus.
 const QUIET_MAX_MS: f64 = 10_000.0;
 /// How often the page checks when the last event came.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Receives events for as long as the page is open.
 pub fn listen(store: Store) {
-    let heard_at = StoredValue::new(Date::now());
-    connect(store, heard_at);
+    let last_event_at = StoredValue::new(Date::now());
+    connect(store, last_event_at);
     // If the server hangs, the connection stays open, so the page has to check the
     // time of the last event.
     set_interval(
         move || {
-            if store.link.get_untracked() == Link::Live && Date::now() - heard_at.get_value() > QUIET_MAX_MS {
+            if store.link.get_untracked() == Link::Live && Date::now() - last_event_at.get_value() > QUIET_MAX_MS {
                 store.link.set(Link::Lost);
             }
         },
-        LOOK_EVERY,
+        POLL_INTERVAL,
     );
 }
 
-fn connect(store: Store, heard_at: StoredValue<f64>) {
+fn connect(store: Store, last_event_at: StoredValue<f64>) {
     let Ok(source) = EventSource::new("/api/events") else {
         store.link.set(Link::Lost);
         return;
     };
     on(&source, "snapshot", move |event| {
-        heard_at.set_value(Date::now());
+        last_event_at.set_value(Date::now());
         if let Some(whole) = read::<Snapshot>(&event) {
             store.replace(whole);
             store.link.set(Link::Live);
         }
     });
     on(&source, "delta", move |event| {
-        heard_at.set_value(Date::now());
+        last_event_at.set_value(Date::now());
         if let Some(delta) = read::<Delta>(&event) {
             store.apply(delta);
             if store.link.get_untracked() != Link::Live {
@@ -60,7 +60,7 @@ fn connect(store: Store, heard_at: StoredValue<f64>) {
         store.link.set(Link::Lost);
         // The browser reconnects after a broken connection, but not after an HTTP error.
         if of_error.ready_state() == EventSource::CLOSED {
-            set_timeout(move || connect(store, heard_at), REOPEN);
+            set_timeout(move || connect(store, last_event_at), REOPEN);
         }
     });
 }
@@ -79,7 +79,7 @@ fn read<T: serde::de::DeserializeOwned>(event: &MessageEvent) -> Option<T> {
         Ok(value) => Some(value),
         Err(error) => {
             leptos::logging::error!(
-                "what the server said cannot be read: {error}. Reload the page: server and page may be of different builds"
+                "cannot parse the server's event: {error}. Reload the page: server and page may be from different builds"
             );
             None
         }

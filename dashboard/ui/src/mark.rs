@@ -1,5 +1,4 @@
-//! Shows states and severities. Each has a shape or a number and a word, so that
-//! nobody depends on the colours.
+//! Shows states and severities. Each has a symbol or number and a label, so it is readable without colour.
 
 use crate::wire::{State, Tone};
 use leptos::prelude::*;

@@ -50,7 +50,7 @@ pub fn Page() -> impl IntoView {
             <Unattributed />
             <Invariants />
         </main>
-        <Foot />
+        <PageFooter />
         <Dialog />
     }
 }
@@ -78,14 +78,14 @@ fn HeadlineLine() -> impl IntoView {
 }
 
 #[component]
-fn Foot() -> impl IntoView {
+fn PageFooter() -> impl IntoView {
     let store = store();
     view! {
         <footer>
             <span>
                 {move || store.clock.with(|c| {
                     let leader = c.leader.map_or_else(|| "no leader".to_owned(), |id| format!("leader node {id}"));
-                    let kind = if c.demonstration { ", demonstration certificates: no real actuator obeys these permits" } else { "" };
+                    let kind = if c.demonstration { ", demonstration certificates: no real actuator accepts these permits" } else { "" };
                     format!("Coordinator: {leader}, ledger revision {}, restore epoch {}{kind}.", c.revision, c.restore_epoch)
                 })}
             </span>

@@ -10,16 +10,16 @@ use leptos::prelude::*;
 const SHOWN_MAX: usize = 3;
 
 /// Returns for example `silent for 2 min`.
-fn stands(part: &Part, now_ms: i64) -> String {
+fn state_label(part: &Part, now_ms: i64) -> String {
     match (part.standing.as_str(), part.since_ms) {
-        ("unheard", _) => "not heard yet".to_owned(),
+        ("unheard", _) => "no report yet".to_owned(),
         (standing, Some(since_ms)) => format!("{standing} for {}", format::span(now_ms - since_ms)),
         (standing, None) => standing.to_owned(),
     }
 }
 
 /// Returns the tooltip: the last success, what does not happen meanwhile, and the last error.
-fn more(part: &Part) -> String {
+fn tooltip(part: &Part) -> String {
     let since = part.since_ms.map(|at| format!("Last success at {}. ", format::time(at))).unwrap_or_default();
     let error = if part.error.is_empty() { String::new() } else { format!(" Last error: {}.", part.error) };
     format!("{since}Until it works again, {}.{error}", part.missing)
@@ -27,7 +27,7 @@ fn more(part: &Part) -> String {
 
 /// Names the parts that are silent or failing, and for how long.
 #[component]
-pub fn Trouble() -> impl IntoView {
+pub fn FailingParts() -> impl IntoView {
     let store = store();
     move || {
         let now_ms = store.clock.with(|c| c.now_ms);
@@ -37,8 +37,8 @@ pub fn Trouble() -> impl IntoView {
             (!trouble.is_empty()).then(|| {
                 let shown = trouble.iter().take(SHOWN_MAX).map(|part| {
                     view! {
-                        <a href="#/parts" title=more(part) data-part=part.id.clone() data-standing=part.standing.clone()>
-                            <span aria-hidden="true">"◆ "</span>{part.title.clone()}" "{stands(part, now_ms)}
+                        <a href="#/parts" title=tooltip(part) data-part=part.id.clone() data-standing=part.standing.clone()>
+                            <span aria-hidden="true">"◆ "</span>{part.title.clone()}" "{state_label(part, now_ms)}
                         </a>
                     }
                 });
@@ -60,7 +60,7 @@ pub fn Parts() -> impl IntoView {
         <section class="panel" aria-labelledby="parts">
             <div class="panel-head">
                 <h2 id="parts">"Parts"</h2>
-                <span class="small quiet">"what Picket consists of; `picket doctor` looks at each from a terminal"</span>
+                <span class="small quiet">"Picket's components; `picket doctor` checks them from a terminal"</span>
             </div>
             {move || store.safety.with(|s| s.parts.is_empty()).then(|| view! {
                 <p class="empty">"Each part appears here once it has reported on its work."</p>
@@ -86,7 +86,7 @@ fn row(part: &Part, now_ms: i64) -> impl IntoView + use<> {
     view! {
         <tr class:asks=part.is_trouble>
             <td class="nowrap">{part.title.clone()}</td>
-            <td class="nowrap"><span aria-hidden="true">{shape}</span>{stands(part, now_ms)}</td>
+            <td class="nowrap"><span aria-hidden="true">{shape}</span>{state_label(part, now_ms)}</td>
             <td class="break">{error}</td>
         </tr>
     }

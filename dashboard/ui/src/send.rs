@@ -1,6 +1,6 @@
 //! Sends the commands of the buttons to the server.
 
-use crate::wire::{Act, ActAnswer};
+use crate::wire::{CommandRequest, CommandResult};
 use leptos::prelude::window;
 use wasm_bindgen::{JsCast as _, JsValue};
 use wasm_bindgen_futures::JsFuture;
@@ -18,7 +18,7 @@ pub fn request_id() -> String {
 }
 
 /// Posts a command. The error is a sentence that says what to do.
-pub async fn post(path: &str, act: &Act) -> Result<(), String> {
+pub async fn post(path: &str, act: &CommandRequest) -> Result<(), String> {
     match try_post(path, act).await {
         Ok(answer) if answer.done => Ok(()),
         Ok(answer) => Err(answer.message),
@@ -26,7 +26,7 @@ pub async fn post(path: &str, act: &Act) -> Result<(), String> {
     }
 }
 
-async fn try_post(path: &str, act: &Act) -> Result<ActAnswer, JsValue> {
+async fn try_post(path: &str, act: &CommandRequest) -> Result<CommandResult, JsValue> {
     let headers = Headers::new()?;
     headers.set("content-type", "application/json")?;
     headers.set("x-picket", "1")?;
@@ -38,5 +38,5 @@ async fn try_post(path: &str, act: &Act) -> Result<ActAnswer, JsValue> {
     let text = JsFuture::from(response.text()?).await?.as_string().unwrap_or_default();
     // If the server rejects a request before it reaches the coordinator, it answers with
     // plain text instead of JSON.
-    Ok(serde_json::from_str(&text).unwrap_or(ActAnswer { done: false, message: text }))
+    Ok(serde_json::from_str(&text).unwrap_or(CommandResult { done: false, message: text }))
 }

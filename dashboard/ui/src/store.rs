@@ -1,9 +1,8 @@
 //! Holds the page's data and the order of the lists.
 //!
-//! Items are updated at once. The order of a list changes only while nobody uses it, so that no row
-//! moves away from under the pointer.
+//! Items are updated at once. A list is not re-sorted while the user interacts with it, so that no row moves away from under the pointer.
 
-use crate::dialog::Ask;
+use crate::dialog::Confirmation;
 use crate::route::Route;
 use crate::wire::{Clock, Delta, Entry, Freshness, Headline, Incident, Lease, Safety, Snapshot, Unattributed};
 use leptos::prelude::*;
@@ -19,14 +18,14 @@ pub enum Link {
     Lost,
 }
 
-/// A list that keeps its order while somebody uses it.
+/// A list that keeps its order while the user interacts with it.
 pub struct List<T: Send + Sync + 'static> {
     /// The items by id.
     pub items: RwSignal<HashMap<String, T>>,
     /// The ids that are shown, in order.
     pub order: RwSignal<Vec<String>>,
     /// True while the pointer is over the list or the keyboard moves in it.
-    pub held: RwSignal<bool>,
+    pub frozen: RwSignal<bool>,
 }
 
 // Written by hand, because a derived `Copy` would require `T: Copy`. Only the
@@ -40,7 +39,7 @@ impl<T: Send + Sync + 'static> Copy for List<T> {}
 
 impl<T: Clone + Send + Sync + 'static> List<T> {
     fn new() -> Self {
-        Self { items: RwSignal::default(), order: RwSignal::default(), held: RwSignal::new(false) }
+        Self { items: RwSignal::default(), order: RwSignal::default(), frozen: RwSignal::new(false) }
     }
 
     /// Returns one item and subscribes to its changes.
@@ -49,7 +48,7 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
     }
 
     /// Returns the number of items that are not shown yet.
-    pub fn fresh(&self) -> usize {
+    pub fn unlisted_count(&self) -> usize {
         self.items.with(|items| self.order.with(|order| items.keys().filter(|id| !order.contains(id)).count()))
     }
 
@@ -79,7 +78,7 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
     }
 
     fn arrange_if_free<K: Ord>(&self, key: impl Fn(&T) -> K) {
-        if !self.held.get_untracked() || self.order.with_untracked(Vec::is_empty) {
+        if !self.frozen.get_untracked() || self.order.with_untracked(Vec::is_empty) {
             self.arrange(key);
         }
     }
@@ -117,7 +116,7 @@ pub struct Store {
     /// The incident row that was selected with the keyboard.
     pub cursor: RwSignal<Option<String>>,
     /// The question that the dialog shows.
-    pub ask: RwSignal<Option<Ask>>,
+    pub ask: RwSignal<Option<Confirmation>>,
 }
 
 impl Store {
@@ -220,7 +219,7 @@ impl Store {
 
     /// Returns the incidents that picket cannot solve, most severe first,
     /// then longest waiting first.
-    pub fn needing(&self) -> Vec<Incident> {
+    pub fn unsolved_incidents(&self) -> Vec<Incident> {
         let mut needing: Vec<Incident> =
             self.incidents.items.with(|items| items.values().filter(|i| i.needs_person_since_ms.is_some()).cloned().collect());
         needing.sort_by_key(|i| (i.severity, i.needs_person_since_ms, i.id.clone()));

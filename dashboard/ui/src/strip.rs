@@ -1,10 +1,10 @@
 //! The strip at the top of the page: violations, the agents' phases, freshness and the STOP button.
 
-use crate::dialog::{Ask, Verb};
+use crate::dialog::{Confirmation, Verb};
 use crate::format;
-use crate::parts::Trouble;
+use crate::parts::FailingParts;
 use crate::store::{Link, store};
-use crate::unattributed::Lost;
+use crate::unattributed::UnattributedNotice;
 use crate::wire::{Agent, ClusterFreshness, InvariantCount};
 use leptos::prelude::*;
 
@@ -21,18 +21,18 @@ pub fn Strip() -> impl IntoView {
             <div class="fresh" aria-label="Freshness of telemetry">
                 {move || {
                     let now = store.clock.with(|c| c.now_ms);
-                    let is_heard = store.link.get() == Link::Live;
+                    let is_connected = store.link.get() == Link::Live;
                     store.freshness.with(|f| {
                         if f.clusters.is_empty() {
                             view! { <span class="quiet" title="Each cluster appears here once its telemetry arrives.">"no telemetry yet"</span> }.into_any()
                         } else {
-                            f.clusters.iter().map(|c| freshness(c, now, f.fresh_within_ms, is_heard)).collect_view().into_any()
+                            f.clusters.iter().map(|c| freshness(c, now, f.fresh_within_ms, is_connected)).collect_view().into_any()
                         }
                     })
                 }}
             </div>
-            <Lost />
-            <Trouble />
+            <UnattributedNotice />
+            <FailingParts />
             <StopButton />
         </header>
     }
@@ -48,7 +48,7 @@ fn Violations() -> impl IntoView {
         if agents.is_empty() { String::new() } else { format!(" · {}", agents.join(", ")) }
     };
     view! {
-        <a class="violations" href="#/invariants" title="Violations of the invariants I1 to I13: always 0, or something is badly wrong" data-violations=total>
+        <a class="violations" href="#/invariants" title="Violations of the invariants I1 to I13. Any value above 0 is a serious fault" data-violations=total>
             {move || {
                 let broken = broken();
                 if broken.is_empty() {
@@ -82,10 +82,10 @@ fn segments(agent: &Agent) -> impl IntoView + use<> {
     }
 }
 
-fn freshness(of: &ClusterFreshness, now_ms: i64, within_ms: i64, is_heard: bool) -> impl IntoView + use<> {
+fn freshness(of: &ClusterFreshness, now_ms: i64, within_ms: i64, is_connected: bool) -> impl IntoView + use<> {
     let age = |at: Option<i64>| at.map(|at| now_ms - at);
     let telemetry = age(of.telemetry_at_ms);
-    let unknown = of.unknown || !is_heard;
+    let unknown = of.unknown || !is_connected;
     let late = unknown || telemetry.is_none_or(|age| age > within_ms);
     let words = match telemetry {
         _ if unknown => "unknown".to_owned(),
@@ -114,13 +114,13 @@ fn StopButton() -> impl IntoView {
                 (false, _, _) => String::new(),
                 (true, false, _) => format!("stopped{by}"),
                 (true, true, 0) => format!("stopping{by}: fences of {} not confirmed", s.stop.fences_missing.join(", ")),
-                (true, true, n) => format!("stopping{by}: {n} claimed to their end"),
+                (true, true, n) => format!("stopping{by}: waiting for {n} {} in flight", if n == 1 { "action" } else { "actions" }),
             }
         })
     };
     let press = move |verb| {
         let epoch = store.safety.with_untracked(|s| s.stop.epoch);
-        store.ask.set(Some(Ask::all(verb, epoch)));
+        store.ask.set(Some(Confirmation::all(verb, epoch)));
     };
     view! {
         <div class="stop">

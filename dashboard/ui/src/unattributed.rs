@@ -6,14 +6,14 @@ use leptos::prelude::*;
 
 /// Shows a note in the status strip if there is such telemetry.
 #[component]
-pub fn Lost() -> impl IntoView {
+pub fn UnattributedNotice() -> impl IntoView {
     let store = store();
     move || {
         let senders = store.unattributed.with(Vec::len);
         (senders > 0).then(|| {
             let what = if senders == 1 { "1 sender's telemetry".to_owned() } else { format!("telemetry of {senders} senders") };
             view! {
-                <a class="asks" href="#/unattributed" data-unattributed=senders.to_string() title="No workload has it, so it finds no faults. Below is how to change that.">
+                <a class="asks" href="#/unattributed" data-unattributed=senders.to_string() title="Picket cannot detect faults in telemetry that matches no workload. See below for the fix.">
                     <span aria-hidden="true">"◆ "</span>{what}" belongs to no workload"
                 </a>
             }

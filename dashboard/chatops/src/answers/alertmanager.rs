@@ -1,6 +1,6 @@
 //! Reads and silences alerts through version 2 of the Alertmanager API.
 
-use super::settings::{SilenceSettings, below, server_url};
+use super::settings::{SilenceSettings, endpoint_url, server_url};
 use crate::http::{Http, Reply};
 use crate::secret::Secret;
 use crate::words::rfc3339;
@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const WHAT: &str = "Alertmanager";
+const SERVICE_NAME: &str = "Alertmanager";
 
 /// The labels of an alert. They identify it.
 pub type Labels = BTreeMap<String, String>;
@@ -28,7 +28,7 @@ pub struct Alertmanager {
 }
 
 #[derive(Deserialize)]
-struct Firing {
+struct FiringAlert {
     labels: Labels,
 }
 
@@ -57,10 +57,10 @@ impl Alertmanager {
     pub async fn firing(&self, name: &str) -> PortResult<Vec<Labels>> {
         let name = name.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
         let query = [("active", "true"), ("silenced", "false"), ("inhibited", "false"), ("filter", &*format!("alertname=\"{name}\""))];
-        let url = below(&self.url, &["api", "v2", "alerts"], &query);
-        let reply: Reply = self.http.get(WHAT, &url, self.token().as_ref(), |reply| reply.by_status(WHAT)).await?;
-        let alerts: Vec<Firing> = serde_json::from_slice(&reply.body)
-            .map_err(|_| PortError::Unavailable { what: WHAT.to_owned(), why: "its answer is no list of alerts".to_owned() })?;
+        let url = endpoint_url(&self.url, &["api", "v2", "alerts"], &query);
+        let reply: Reply = self.http.get(SERVICE_NAME, &url, self.token().as_ref(), |reply| reply.by_status(SERVICE_NAME)).await?;
+        let alerts: Vec<FiringAlert> = serde_json::from_slice(&reply.body)
+            .map_err(|_| PortError::Unavailable { what: SERVICE_NAME.to_owned(), why: "the response is not a list of alerts".to_owned() })?;
         Ok(alerts.into_iter().map(|alert| alert.labels).collect())
     }
 
@@ -74,7 +74,7 @@ impl Alertmanager {
         let silence = json!({
             "matchers": matchers, "startsAt": rfc3339(now), "endsAt": rfc3339(until), "createdBy": by, "comment": comment,
         });
-        let url = below(&self.url, &["api", "v2", "silences"], &[]);
-        self.http.post(WHAT, &url, self.token().as_ref(), &silence, |reply| reply.by_status(WHAT)).await.map(drop)
+        let url = endpoint_url(&self.url, &["api", "v2", "silences"], &[]);
+        self.http.post(SERVICE_NAME, &url, self.token().as_ref(), &silence, |reply| reply.by_status(SERVICE_NAME)).await.map(drop)
     }
 }

@@ -2,7 +2,7 @@
 //! not delay the others.
 
 use super::finding::Finding;
-use super::given::Given;
+use super::answer_log::AnswerLog;
 use crate::retry::Backoff;
 use picket_core::ids::IncidentId;
 use picket_core::incident_record::IncidentRecord;
@@ -25,7 +25,7 @@ pub trait Answer: Send + Sync + 'static {
 #[derive(Copy, Clone, Debug)]
 pub struct Pace {
     /// Time between two reads of the incidents.
-    pub look: Duration,
+    pub poll_interval: Duration,
     /// How long a diagnosis must stay unchanged before it is sent. The first diagnosis is often replaced by a better one.
     pub settle: Duration,
     /// Delays after failures. After the last attempt, the answer is dropped.
@@ -36,7 +36,7 @@ impl Default for Pace {
     fn default() -> Self {
         // About twenty minutes in total.
         let failures = Backoff { base_ms: 2000, cap_ms: 60_000, attempts: 25 };
-        Self { look: Duration::from_secs(2), settle: Duration::from_secs(10), failures }
+        Self { poll_interval: Duration::from_secs(2), settle: Duration::from_secs(10), failures }
     }
 }
 
@@ -45,7 +45,7 @@ const BUS_DEADLINE: Duration = Duration::from_secs(10);
 /// Maximum number of waiting findings. If there are more, those of the newest incidents are dropped.
 const WAITING_MAX: usize = 500;
 
-struct Waiting {
+struct PendingAnswer {
     finding: Finding,
     due: Instant,
     tried: u32,
@@ -55,43 +55,43 @@ struct Waiting {
 pub struct Answerer<B, A> {
     bus: B,
     answer: A,
-    given: Arc<Given>,
+    answer_log: Arc<AnswerLog>,
     pace: Pace,
     revision: u64,
-    waiting: BTreeMap<IncidentId, Waiting>,
+    waiting: BTreeMap<IncidentId, PendingAnswer>,
 }
 
 impl<B: Bus, A: Answer> Answerer<B, A> {
     #[must_use]
-    pub const fn new(bus: B, answer: A, given: Arc<Given>, pace: Pace) -> Self {
-        Self { bus, answer, given, pace, revision: 0, waiting: BTreeMap::new() }
+    pub const fn new(bus: B, answer: A, answer_log: Arc<AnswerLog>, pace: Pace) -> Self {
+        Self { bus, answer, answer_log, pace, revision: 0, waiting: BTreeMap::new() }
     }
 
     /// Runs until it is dropped.
     pub async fn run(mut self) {
-        let mut looks = tokio::time::interval(self.pace.look);
-        looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticker = tokio::time::interval(self.pace.poll_interval);
+        ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            looks.tick().await;
-            if let Err(error) = self.look().await {
-                tracing::warn!(%error, to = A::TO, "the incidents cannot be read; it is tried again");
+            ticker.tick().await;
+            if let Err(error) = self.poll().await {
+                tracing::warn!(%error, to = A::TO, "cannot read incidents; retrying");
             }
             self.answer_due().await;
         }
     }
 
-    async fn look(&mut self) -> PortResult<()> {
+    async fn poll(&mut self) -> PortResult<()> {
         let news = tokio::time::timeout(BUS_DEADLINE, self.bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision)).await;
         for value in news.unwrap_or_else(|_| Err(PortError::Timeout { what: "the bus".to_owned() }))? {
             self.revision = self.revision.max(value.revision);
             let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else { continue };
-            self.take(record.incident.id.clone(), Finding::of(&record));
+            self.schedule(record.incident.id.clone(), Finding::of(&record));
         }
         Ok(())
     }
 
-    fn take(&mut self, id: IncidentId, finding: Option<Finding>) {
-        let new = finding.filter(|finding| !self.given.is_enough(A::TO, id.as_str(), &finding.verdict));
+    fn schedule(&mut self, id: IncidentId, finding: Option<Finding>) {
+        let new = finding.filter(|finding| !self.answer_log.should_skip(A::TO, id.as_str(), &finding.verdict));
         let Some(finding) = new else {
             self.waiting.remove(&id);
             return;
@@ -100,7 +100,7 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
         match self.waiting.get_mut(&id) {
             Some(waiting) if waiting.finding.verdict == finding.verdict => waiting.finding = finding,
             None if is_full => {}
-            _ => drop(self.waiting.insert(id, Waiting { finding, due: Instant::now() + self.pace.settle, tried: 0 })),
+            _ => drop(self.waiting.insert(id, PendingAnswer { finding, due: Instant::now() + self.pace.settle, tried: 0 })),
         }
     }
 
@@ -130,9 +130,9 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
             }
             if result != "again"
                 && let Some(done) = self.waiting.remove(&id)
-                && let Err(error) = self.given.note(A::TO, id.as_str(), &done.finding.verdict)
+                && let Err(error) = self.answer_log.record(A::TO, id.as_str(), &done.finding.verdict)
             {
-                tracing::error!(%error, "an answer is not written down: after a restart it would be given once more");
+                tracing::error!(%error, "cannot record a sent answer; a restart will send it again");
             }
         }
     }

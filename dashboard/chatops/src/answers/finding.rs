@@ -66,7 +66,7 @@ impl Finding {
             body: self.sentence.clone(),
             facts: Vec::new(),
             until: None,
-            foot: clean(&format!("{}, incident {}", self.incident.severity, self.incident.id), 200),
+            footer: clean(&format!("{}, incident {}", self.incident.severity, self.incident.id), 200),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::answerer::Answer;
 use super::finding::Finding;
-use super::settings::{GrafanaSettings, below, server_url};
+use super::settings::{GrafanaSettings, endpoint_url, server_url};
 use crate::http::Http;
 use crate::secret::Secret;
 use crate::text::escaped;
@@ -12,20 +12,20 @@ use picket_token_file::TokenFile;
 use reqwest::Url;
 use serde_json::{Value, json};
 
-const WHAT: &str = "Grafana's annotations";
+const SERVICE_NAME: &str = "Grafana's annotations";
 const TEXT_MAX: usize = 2000;
 /// Number of hex digits in the tag that identifies an annotation.
 const TAG_DIGITS: usize = 16;
 
 /// A client for the annotations of one Grafana.
 #[derive(Debug)]
-pub struct GrafanaNotes {
+pub struct GrafanaAnnotations {
     http: Http,
     url: Url,
     token: TokenFile,
 }
 
-impl GrafanaNotes {
+impl GrafanaAnnotations {
     /// Creates the client and reads the token.
     ///
     /// # Errors
@@ -38,7 +38,7 @@ impl GrafanaNotes {
     }
 }
 
-impl Answer for GrafanaNotes {
+impl Answer for GrafanaAnnotations {
     const TO: &'static str = "grafana";
 
     async fn answer(&self, finding: &Finding) -> PortResult<()> {
@@ -46,8 +46,8 @@ impl Answer for GrafanaNotes {
         let incident = &finding.incident;
         // Search for the annotation first: an earlier attempt may have succeeded although its response was lost.
         let tag = format!("picket-{}", &Digest::of(format!("{}|{}", incident.id, finding.verdict).as_bytes()).0[..TAG_DIGITS]);
-        let found = below(&self.url, &["api", "annotations"], &[("tags", &tag), ("limit", "1")]);
-        let found = self.http.get(WHAT, &found, Some(&token), |reply| reply.by_status(WHAT)).await?;
+        let found = endpoint_url(&self.url, &["api", "annotations"], &[("tags", &tag), ("limit", "1")]);
+        let found = self.http.get(SERVICE_NAME, &found, Some(&token), |reply| reply.by_status(SERVICE_NAME)).await?;
         if serde_json::from_slice::<Vec<Value>>(&found.body).is_ok_and(|found| !found.is_empty()) {
             return Ok(());
         }
@@ -64,7 +64,7 @@ impl Answer for GrafanaNotes {
             _ => None,
         });
         let note = json!({ "time": incident.onset.0, "tags": tags, "text": text });
-        let url = below(&self.url, &["api", "annotations"], &[]);
-        self.http.post(WHAT, &url, Some(&token), &note, |reply| reply.by_status(WHAT)).await.map(drop)
+        let url = endpoint_url(&self.url, &["api", "annotations"], &[]);
+        self.http.post(SERVICE_NAME, &url, Some(&token), &note, |reply| reply.by_status(SERVICE_NAME)).await.map(drop)
     }
 }

@@ -4,7 +4,7 @@
 pub mod alertmanager;
 pub mod answerer;
 pub mod finding;
-pub mod given;
+pub mod answer_log;
 pub mod grafana;
 pub mod settings;
 pub mod silence;

@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 pub struct AnswerSettings {
     /// The diagnosis as an annotation.
     pub grafana: GrafanaSettings,
-    /// Id of the Slack channel where alerts are posted: the diagnosis follows in the alert's thread. Empty for none; needs `slack.bot_token_file`.
+    /// Id of the Slack channel that receives alerts. Picket replies with its diagnosis in the alert's thread. Empty disables replies; needs `slack.bot_token_file`.
     pub thread_in: String,
     /// Silences that a person confirms, one entry for each cluster.
     pub silences: Vec<SilenceSettings>,
 }
 
-/// Grafana.
+/// The Grafana that receives annotations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct GrafanaSettings {
-    /// Its address; empty for no annotations.
+    /// Grafana's URL. Empty disables annotations.
     pub url: String,
     /// File with the token of a service account that may write annotations.
     pub token_file: String,
@@ -32,7 +32,7 @@ pub struct GrafanaSettings {
 pub struct SilenceSettings {
     /// The cluster's name in `mesh.clusters`.
     pub cluster: String,
-    /// Its Alertmanager's address.
+    /// URL of the cluster's Alertmanager.
     pub url: String,
     /// File with a bearer token for it; empty for none.
     pub token_file: String,
@@ -59,10 +59,10 @@ impl AnswerSettings {
 /// # Errors
 /// Returns why the address is invalid, without quoting it.
 pub fn server_url(text: &str, has_token: bool) -> Result<Url, String> {
-    let url = Url::parse(text).map_err(|e| format!("is not an address: {e}"))?;
+    let url = Url::parse(text).map_err(|e| format!("is not a valid URL: {e}"))?;
     let is_plain = url.username().is_empty() && url.password().is_none() && url.query().is_none() && url.fragment().is_none();
     if !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() || !is_plain {
-        return Err("must be http or https, a host and a path".to_owned());
+        return Err("must be an http or https URL without credentials, query or fragment".to_owned());
     }
     let is_here = matches!(url.host_str(), Some("127.0.0.1" | "localhost" | "[::1]"));
     if has_token && url.scheme() == "http" && !is_here {
@@ -72,7 +72,7 @@ pub fn server_url(text: &str, has_token: bool) -> Result<Url, String> {
 }
 
 /// Returns the address of a path below the server's address.
-pub(super) fn below(base: &Url, steps: &[&str], query: &[(&str, &str)]) -> Url {
+pub(super) fn endpoint_url(base: &Url, steps: &[&str], query: &[(&str, &str)]) -> Url {
     let mut url = base.clone();
     if let Ok(mut path) = url.path_segments_mut() {
         path.pop_if_empty().extend(steps);
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_does_not_leave_this_machine_in_the_clear() {
+    fn token_requires_https_except_on_loopback() {
         assert!(server_url("http://alertmanager.monitoring.svc:9093", false).is_ok());
         assert!(server_url("http://127.0.0.1:3000/grafana/", true).is_ok());
         for (bad, has_token) in
@@ -99,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn a_path_of_the_server_is_kept() {
+    fn keeps_base_path() {
         let base = Url::parse("https://ops.example/grafana/").unwrap();
-        assert_eq!(below(&base, &["api", "x"], &[("a", "b c")]).as_str(), "https://ops.example/grafana/api/x?a=b+c");
+        assert_eq!(endpoint_url(&base, &["api", "x"], &[("a", "b c")]).as_str(), "https://ops.example/grafana/api/x?a=b+c");
     }
 }

@@ -3,7 +3,7 @@
 use super::alertmanager::{Alertmanager, Labels};
 use super::answerer::Answer;
 use super::finding::Finding;
-use super::given::{read, write};
+use super::answer_log::{read, write};
 use crate::Clock;
 use crate::dashboard_link::Dashboard;
 use crate::slack::button::{ButtonKey, Question};
@@ -61,7 +61,7 @@ impl Proposal {
 
     /// Returns the names of the alerts, with the labels that distinguish them.
     #[must_use]
-    pub fn listed(&self) -> Vec<String> {
+    pub fn alert_lines(&self) -> Vec<String> {
         let line = |labels: &Labels| {
             let name = labels.get("alertname").map_or("", String::as_str);
             let rest: Vec<_> =
@@ -102,7 +102,7 @@ impl Silences {
         self.lock().iter().find(|proposal| proposal.incident == *incident).cloned()
     }
 
-    fn keep(&self, proposal: Proposal) -> PortResult<()> {
+    fn save(&self, proposal: Proposal) -> PortResult<()> {
         let mut proposals = self.lock();
         proposals.retain(|known| known.incident != proposal.incident);
         proposals.push(proposal);
@@ -139,7 +139,7 @@ impl Silences {
         // Skip alerts that have ended or that an earlier attempt has silenced.
         let left: Vec<_> = proposal.alerts.iter().filter(|labels| firing.contains(labels)).collect();
         if left.is_empty() {
-            return Err(refused("none of the alerts fires any more without a silence".to_owned()));
+            return Err(refused("all of the alerts have ended or are already silenced".to_owned()));
         }
         let comment = format!("incident {incident} of {}, proposed by Picket", proposal.service);
         for labels in left {
@@ -148,8 +148,8 @@ impl Silences {
         proposal.silenced_by = Some(by.to_owned());
         proposal.failed = None;
         tracing::info!(%incident, by, alerts = proposal.alerts.len(), "alerts are silenced");
-        if let Err(error) = self.keep(proposal.clone()) {
-            tracing::error!(%error, "a confirmed silence is not written down: after a restart it could be confirmed once more");
+        if let Err(error) = self.save(proposal.clone()) {
+            tracing::error!(%error, "cannot record a confirmed silence; after a restart it could be confirmed again");
         }
         Ok(proposal)
     }
@@ -207,7 +207,7 @@ impl<B: Bus + 'static> Answer for SilenceProposals<B> {
             silenced_by: None,
             failed: None,
         };
-        self.silences.keep(proposal.clone())?;
+        self.silences.save(proposal.clone())?;
         publish(&self.bus, &proposal).await?;
         let Some((client, key)) = &self.slack else { return Ok(()) };
         let question = Question {

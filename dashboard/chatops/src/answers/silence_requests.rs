@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Time between two reads of the bus.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Ignore older confirmations. They were sent to an earlier process, or while this one was not running.
 const ANSWER_WITHIN_MS: i64 = 60_000;
 
@@ -52,7 +52,7 @@ impl SilenceRequest {
         }
         match signer_of(&self.statement(), &self.signature) {
             Ok(person @ Principal::Human(_)) => Ok(person),
-            Ok(other) => Err(refused(format!("{other} is no person"))),
+            Ok(other) => Err(refused(format!("{other} is not a person"))),
             Err(why) => Err(refused(why)),
         }
     }
@@ -69,18 +69,18 @@ pub struct SilenceRequests<B> {
 impl<B: Bus> SilenceRequests<B> {
     /// Runs until it is dropped.
     pub async fn run(self) {
-        let mut looks = tokio::time::interval(LOOK_EVERY);
-        looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticker = tokio::time::interval(POLL_INTERVAL);
+        ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut revision = 0;
         loop {
-            looks.tick().await;
-            if let Err(error) = self.look(&mut revision).await {
-                tracing::warn!(%error, "confirmations of silences cannot be followed; it is tried again");
+            ticker.tick().await;
+            if let Err(error) = self.poll(&mut revision).await {
+                tracing::warn!(%error, "cannot read silence confirmations; retrying");
             }
         }
     }
 
-    async fn look(&self, revision: &mut u64) -> PortResult<()> {
+    async fn poll(&self, revision: &mut u64) -> PortResult<()> {
         for value in self.bus.latest(SilenceRequest::TOPIC_PREFIX, *revision).await? {
             let request = serde_json::from_slice::<SilenceRequest>(&value.value);
             *revision = (*revision).max(value.revision);
@@ -88,11 +88,11 @@ impl<B: Bus> SilenceRequests<B> {
             let confirmed = match request.signer(&self.signer_of) {
                 Ok(person) => self.silences.confirm(&request.incident, &request.digest, &person.to_string()).await,
                 Err(error) => {
-                    tracing::warn!(incident = %request.incident, by = request.by, %error, "a silence is not confirmed");
+                    tracing::warn!(incident = %request.incident, by = request.by, %error, "rejected a silence confirmation");
                     Err(error)
                 }
             };
-            let told = match (confirmed, self.silences.of(&request.incident)) {
+            let updated = match (confirmed, self.silences.of(&request.incident)) {
                 (Ok(proposal), _) => proposal,
                 (Err(error), Some(mut proposal)) => {
                     proposal.failed = Some(error.to_string());
@@ -100,7 +100,7 @@ impl<B: Bus> SilenceRequests<B> {
                 }
                 (Err(_), None) => continue,
             };
-            publish(&self.bus, &told).await?;
+            publish(&self.bus, &updated).await?;
         }
         Ok(())
     }

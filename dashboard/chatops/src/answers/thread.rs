@@ -61,7 +61,7 @@ fn thread_of<'a>(messages: &'a [Value], finding: &Finding, own: &str) -> Option<
             return None;
         }
         let mut text = String::new();
-        gather(message, &mut text);
+        collect_text(message, &mut text);
         let is_over = text.contains("RESOLVED") && !text.contains("FIRING");
         let thread = message["thread_ts"].as_str().or_else(|| message["ts"].as_str())?;
         (!is_over && names.iter().any(|name| has_word(&text, name))).then(|| (has_word(&text, finding.workload()), thread))
@@ -70,14 +70,14 @@ fn thread_of<'a>(messages: &'a [Value], finding: &Finding, own: &str) -> Option<
 }
 
 /// Collects all texts of a message, because senders use attachments, fields or blocks.
-fn gather(value: &Value, into: &mut String) {
+fn collect_text(value: &Value, into: &mut String) {
     match value {
         Value::String(text) => {
             into.push_str(text);
             into.push('\n');
         }
-        Value::Array(items) => items.iter().for_each(|item| gather(item, into)),
-        Value::Object(fields) => fields.values().for_each(|field| gather(field, into)),
+        Value::Array(items) => items.iter().for_each(|item| collect_text(item, into)),
+        Value::Object(fields) => fields.values().for_each(|field| collect_text(field, into)),
         _ => {}
     }
 }

@@ -1,6 +1,6 @@
 //! Decides which messages are needed, based only on earlier messages and the entry's state.
 
-use super::seen::{Alarm, Seen, Stage, Told};
+use super::sent_log::{Alarm, SentLog, Stage, LastMessage};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -32,7 +32,7 @@ impl Channel {
 
 /// A kind of message.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Say {
+pub enum MessageKind {
     /// Ask for approval, with buttons if the channel supports them.
     Ask,
     /// Remove the buttons of an earlier question, because it is asked again.
@@ -51,7 +51,7 @@ pub enum Say {
     Resolve,
 }
 
-impl Say {
+impl MessageKind {
     /// Returns the name used in metrics.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -72,95 +72,95 @@ impl Say {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outgoing {
     pub channel: Channel,
-    pub say: Say,
+    pub kind: MessageKind,
     pub entry: EntryId,
     /// The number of states in the entry's history. It distinguishes repeated
     /// visits to the same state.
     pub step: usize,
 }
 
-/// The state of an entry from the viewpoint of people.
+/// What an entry needs from people.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-enum Standing {
+enum Attention {
     /// It waits for a person's approval.
     Asking,
     /// It waits for a person to look at it.
     Paging,
     /// It is in progress and needs no person.
-    Going,
+    InProgress,
     /// It has ended.
     Over,
 }
 
-fn standing(entry: &LedgerEntry) -> Standing {
+fn attention(entry: &LedgerEntry) -> Attention {
     match entry.state {
-        EntryState::AwaitingApproval => Standing::Asking,
+        EntryState::AwaitingApproval => Attention::Asking,
         // Harm was found after a good grade, and it was not undone.
-        EntryState::Settled if entry.paging => Standing::Paging,
-        state if state.is_terminal() => Standing::Over,
-        EntryState::Indeterminate | EntryState::UndoFailed => Standing::Paging,
-        _ if entry.paging => Standing::Paging,
-        _ => Standing::Going,
+        EntryState::Settled if entry.paging => Attention::Paging,
+        state if state.is_terminal() => Attention::Over,
+        EntryState::Indeterminate | EntryState::UndoFailed => Attention::Paging,
+        _ if entry.paging => Attention::Paging,
+        _ => Attention::InProgress,
     }
 }
 
 /// Returns true if the entry needs a person. Such messages must never be dropped silently.
 #[must_use]
-pub fn is_question(entry: &LedgerEntry) -> bool {
-    matches!(standing(entry), Standing::Asking | Standing::Paging)
+pub fn needs_person(entry: &LedgerEntry) -> bool {
+    matches!(attention(entry), Attention::Asking | Attention::Paging)
 }
 
 /// Returns the messages that are still needed for an entry on all channels, in order. `now` is the
 /// run clock; a question is not asked after its deadline.
 #[must_use]
-pub fn decide(previous: &Seen, entry: &LedgerEntry, now: Timestamp) -> Vec<Outgoing> {
-    let seen = previous.of(&entry.id);
-    let out = |channel: Channel| move |say: Say| Outgoing { channel, say, entry: entry.id.clone(), step: entry.history.len() };
+pub fn decide(previous: &SentLog, entry: &LedgerEntry, now: Timestamp) -> Vec<Outgoing> {
+    let sent_log = previous.of(&entry.id);
+    let out = |channel: Channel| move |kind: MessageKind| Outgoing { channel, kind, entry: entry.id.clone(), step: entry.history.len() };
     let mut all = Vec::new();
     for channel in [Channel::Slack, Channel::Teams] {
-        all.extend(chat(seen.and_then(|s| s.told(channel)), entry, now).into_iter().map(out(channel)));
+        all.extend(chat(sent_log.and_then(|s| s.last_message(channel)), entry, now).into_iter().map(out(channel)));
     }
-    all.extend(alert(seen.and_then(|s| s.alarm), entry).map(out(Channel::PagerDuty)));
+    all.extend(alert(sent_log.and_then(|s| s.alarm), entry).map(out(Channel::PagerDuty)));
     all
 }
 
 /// Returns the messages that close everything that is still open for an entry that the
 /// ledger no longer contains.
 #[must_use]
-pub fn decide_gone(previous: &Seen, id: &EntryId) -> Vec<Outgoing> {
-    let Some(seen) = previous.of(id) else { return Vec::new() };
-    let chats = [Channel::Slack, Channel::Teams].into_iter().filter(|c| seen.told(*c).is_some()).map(|c| (c, Say::Gone));
-    let alert = seen.alarm.map(|_| (Channel::PagerDuty, Say::Resolve));
-    chats.chain(alert).map(|(channel, say)| Outgoing { channel, say, entry: id.clone(), step: usize::MAX }).collect()
+pub fn decide_gone(previous: &SentLog, id: &EntryId) -> Vec<Outgoing> {
+    let Some(sent_log) = previous.of(id) else { return Vec::new() };
+    let chats = [Channel::Slack, Channel::Teams].into_iter().filter(|c| sent_log.last_message(*c).is_some()).map(|c| (c, MessageKind::Gone));
+    let alert = sent_log.alarm.map(|_| (Channel::PagerDuty, MessageKind::Resolve));
+    chats.chain(alert).map(|(channel, kind)| Outgoing { channel, kind, entry: id.clone(), step: usize::MAX }).collect()
 }
 
-fn chat(told: Option<&Told>, entry: &LedgerEntry, now: Timestamp) -> Vec<Say> {
+fn chat(last: Option<&LastMessage>, entry: &LedgerEntry, now: Timestamp) -> Vec<MessageKind> {
     let step = entry.history.len();
-    let before = told.map(|t| (t.stage, t.step));
-    match (before, standing(entry)) {
-        (Some((Stage::Asked, of)), Standing::Asking) if of == step => vec![],
-        (_, Standing::Asking) if entry.deadline.is_some_and(|deadline| deadline <= now) => vec![],
-        (Some((Stage::Asked, _)), Standing::Asking) => vec![Say::AskedAgain, Say::Ask],
-        (_, Standing::Asking) => vec![Say::Ask],
-        (Some((Stage::Paged, of)), Standing::Paging) if of == step => vec![],
-        (Some((Stage::Asked, _)), Standing::Paging) => vec![Say::Answered, Say::Page],
-        (_, Standing::Paging) => vec![Say::Page],
-        (Some((Stage::Asked | Stage::Paged, _)), Standing::Going) => vec![Say::Answered],
-        (Some(_), Standing::Over) => vec![Say::Over],
-        (None | Some((Stage::Answered, _)), Standing::Going) | (None, Standing::Over) => vec![],
+    let before = last.map(|t| (t.stage, t.step));
+    match (before, attention(entry)) {
+        (Some((Stage::Asked, of)), Attention::Asking) if of == step => vec![],
+        (_, Attention::Asking) if entry.deadline.is_some_and(|deadline| deadline <= now) => vec![],
+        (Some((Stage::Asked, _)), Attention::Asking) => vec![MessageKind::AskedAgain, MessageKind::Ask],
+        (_, Attention::Asking) => vec![MessageKind::Ask],
+        (Some((Stage::Paged, of)), Attention::Paging) if of == step => vec![],
+        (Some((Stage::Asked, _)), Attention::Paging) => vec![MessageKind::Answered, MessageKind::Page],
+        (_, Attention::Paging) => vec![MessageKind::Page],
+        (Some((Stage::Asked | Stage::Paged, _)), Attention::InProgress) => vec![MessageKind::Answered],
+        (Some(_), Attention::Over) => vec![MessageKind::Over],
+        (None | Some((Stage::Answered, _)), Attention::InProgress) | (None, Attention::Over) => vec![],
     }
 }
 
 /// An alert is open while an action has severity 1 or 2, and while a person must look at the entry.
 /// An undo belongs to its parent's alert, unless a person must look at the undo itself.
-fn alert(open: Option<Alarm>, entry: &LedgerEntry) -> Option<Say> {
-    let looks = standing(entry) == Standing::Paging;
-    let is_grave = entry.severity.number() <= 2 && entry.parent.is_none() && standing(entry) != Standing::Over;
+fn alert(open: Option<Alarm>, entry: &LedgerEntry) -> Option<MessageKind> {
+    let looks = attention(entry) == Attention::Paging;
+    let is_severe = entry.severity.number() <= 2 && entry.parent.is_none() && attention(entry) != Attention::Over;
     match open {
-        None => (looks || is_grave).then_some(Say::Raise),
+        None => (looks || is_severe).then_some(MessageKind::Raise),
         // A person may have acknowledged the alert when it was only a question. Update it, because
         // the action has gone wrong.
-        Some(alarm) if looks => (!alarm.looks || alarm.step != entry.history.len()).then_some(Say::Raise),
-        Some(_) => (!is_grave).then_some(Say::Resolve),
+        Some(alarm) if looks => (!alarm.looks || alarm.step != entry.history.len()).then_some(MessageKind::Raise),
+        Some(_) => (!is_severe).then_some(MessageKind::Resolve),
     }
 }

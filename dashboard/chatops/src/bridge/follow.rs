@@ -1,9 +1,9 @@
 //! Follows the ledger and queues entries on the channels that may need a message.
 
-use super::board::Board;
-use super::lane::Lane;
+use super::entry_cache::EntryCache;
+use super::queue::ChannelQueue;
 use super::pending::{Item, Subject};
-use super::seen::Store;
+use super::sent_log::Store;
 use crate::Clock;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -23,13 +23,13 @@ const CALL_DEADLINE: Duration = Duration::from_secs(10);
 
 pub struct Follower<C> {
     coordinator: C,
-    board: Arc<Board>,
+    entry_cache: Arc<EntryCache>,
     store: Arc<Store>,
-    lanes: Vec<Arc<Lane>>,
+    queues: Vec<Arc<ChannelQueue>>,
     clock: Clock,
     watch_ms: u64,
     revision: u64,
-    whole: bool,
+    needs_full_read: bool,
     has_followed: bool,
 }
 
@@ -37,13 +37,13 @@ impl<C: Coordinator> Follower<C> {
     /// Creates a follower that starts by reading the whole ledger. `coordinator`
     /// must be allowed to read it.
     #[must_use]
-    pub fn new(coordinator: C, board: Arc<Board>, store: Arc<Store>, lanes: Vec<Arc<Lane>>, clock: Clock) -> Self {
-        Self { coordinator, board, store, lanes, clock, watch_ms: WATCH_MS, revision: 0, whole: true, has_followed: false }
+    pub fn new(coordinator: C, entry_cache: Arc<EntryCache>, store: Arc<Store>, queues: Vec<Arc<ChannelQueue>>, clock: Clock) -> Self {
+        Self { coordinator, entry_cache, store, queues, clock, watch_ms: WATCH_MS, revision: 0, needs_full_read: true, has_followed: false }
     }
 
     /// Sets how long to wait for a change.
     #[must_use]
-    pub fn watching_ms(self, watch_ms: u64) -> Self {
+    pub fn with_watch_ms(self, watch_ms: u64) -> Self {
         Self { watch_ms, ..self }
     }
 
@@ -55,15 +55,15 @@ impl<C: Coordinator> Follower<C> {
     pub async fn step(&mut self) -> PortResult<()> {
         // Do not wait the first time, because open entries may need messages now.
         let wait_ms = if self.has_followed { self.watch_ms } else { 0 };
-        let page = in_time(wait_ms, "watch", self.coordinator.watch(self.revision, wait_ms)).await?;
-        // Do not use `any`: the call must reach every lane, because it resets the lane's flag.
-        let overflowed = self.lanes.iter().filter(|lane| lane.wants_whole_ledger()).count() > 0;
-        self.whole |= page.compacted || overflowed;
+        let page = with_timeout(wait_ms, "watch", self.coordinator.watch(self.revision, wait_ms)).await?;
+        // Do not use `any`: the call must reach every queue, because it resets the queue's flag.
+        let overflowed = self.queues.iter().filter(|queue| queue.take_resync_request()).count() > 0;
+        self.needs_full_read |= page.compacted || overflowed;
         // Collect the ids before reading the entries. Ids added during the reading belong
         // to entries that exist.
-        let open: BTreeSet<EntryId> = if self.whole { self.store.look(|seen| seen.ids().cloned().collect()) } else { BTreeSet::new() };
-        let entries: Vec<LedgerEntry> = if self.whole {
-            in_time(0, "entries", self.coordinator.entries(SETTLED_MAX)).await?
+        let open: BTreeSet<EntryId> = if self.needs_full_read { self.store.read(|sent_log| sent_log.ids().cloned().collect()) } else { BTreeSet::new() };
+        let entries: Vec<LedgerEntry> = if self.needs_full_read {
+            with_timeout(0, "entries", self.coordinator.entries(SETTLED_MAX)).await?
         } else {
             page.changes.into_iter().map(|change| change.entry).collect()
         };
@@ -72,13 +72,13 @@ impl<C: Coordinator> Follower<C> {
         // question asked after the STOP could carry the epoch from before it, and its
         // approval would never be valid.
         let asks = entries.iter().any(|entry| entry.state == EntryState::AwaitingApproval);
-        let stop = if asks { Some(in_time(0, "status", self.coordinator.status()).await?.stop) } else { None };
+        let stop = if asks { Some(with_timeout(0, "status", self.coordinator.status()).await?.stop) } else { None };
         let stop_epoch = stop.as_ref().map_or(0, |stop| stop.epoch);
         let is_stopped = stop.is_some_and(|stop| stop.set);
         let gone: Vec<_> = open.into_iter().filter(|id| !entries.iter().any(|entry| entry.id == *id)).collect();
         let mut held_back = false;
         for entry in entries {
-            if !self.board.note(&entry) {
+            if !self.entry_cache.record(&entry) {
                 continue;
             }
             // STOP is about to cancel the entry. If the entry still exists afterwards, the next
@@ -87,29 +87,29 @@ impl<C: Coordinator> Follower<C> {
                 held_back = true;
                 continue;
             }
-            self.hand_out(Subject::Entry(Box::new(entry)), stop_epoch);
+            self.enqueue(Subject::Entry(Box::new(entry)), stop_epoch);
         }
         for id in gone {
-            self.hand_out(Subject::Gone(id), stop_epoch);
+            self.enqueue(Subject::Gone(id), stop_epoch);
         }
-        (self.revision, self.whole, self.has_followed) = (page.revision, held_back, true);
+        (self.revision, self.needs_full_read, self.has_followed) = (page.revision, held_back, true);
         Ok(())
     }
 
-    fn hand_out(&self, subject: Subject, stop_epoch: u64) {
-        for lane in &self.lanes {
-            // Check the lane first: a worker records its messages before it finishes an item.
-            let is_known = lane.has(subject.id());
+    fn enqueue(&self, subject: Subject, stop_epoch: u64) {
+        for queue in &self.queues {
+            // Check the queue first: a worker records its messages before it finishes an item.
+            let is_known = queue.has(subject.id());
             let needs =
-                is_known || self.store.look(|seen| subject.due(seen, (self.clock)())).iter().any(|out| out.channel == lane.channel());
+                is_known || self.store.read(|sent_log| subject.due(sent_log, (self.clock)())).iter().any(|out| out.channel == queue.channel());
             if needs {
-                lane.put(Item { subject: subject.clone(), stop_epoch, due: None });
+                queue.put(Item { subject: subject.clone(), stop_epoch, due: None });
             }
         }
     }
 }
 
-async fn in_time<T>(wait_ms: u64, what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
+async fn with_timeout<T>(wait_ms: u64, what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
     let deadline = CALL_DEADLINE + Duration::from_millis(wait_ms);
     tokio::time::timeout(deadline, call).await.unwrap_or_else(|_| Err(PortError::Timeout { what: format!("the coordinator's {what}") }))
 }

@@ -1,11 +1,11 @@
 //! Follows the ledger and sends each necessary message once per channel.
 
-pub mod board;
+pub mod entry_cache;
 pub mod decide;
 pub mod follow;
-pub mod lane;
+pub mod queue;
 pub mod parts;
 pub mod pending;
 pub mod problems;
-pub mod seen;
+pub mod sent_log;
 pub mod worker;

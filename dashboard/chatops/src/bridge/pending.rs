@@ -1,10 +1,10 @@
 //! A bounded queue with the newest state of each entry, in the order in which the
 //! entries were first queued.
 
-use super::decide::{Outgoing, decide, decide_gone, is_question};
-use super::parts::{PartNews, decide_part};
-use super::problems::{ProblemNews, decide_problem};
-use super::seen::Seen;
+use super::decide::{Outgoing, decide, decide_gone, needs_person};
+use super::parts::{PartUpdate, decide_part};
+use super::problems::{ProblemUpdate, decide_problem};
+use super::sent_log::SentLog;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
@@ -19,9 +19,9 @@ pub enum Subject {
     /// An entry that the ledger no longer contains.
     Gone(EntryId),
     /// A component of the mesh.
-    Part(Box<PartNews>),
+    Part(Box<PartUpdate>),
     /// A problem of a workload.
-    Problem(Box<ProblemNews>),
+    Problem(Box<ProblemUpdate>),
 }
 
 impl Subject {
@@ -30,8 +30,8 @@ impl Subject {
         match self {
             Self::Entry(entry) => &entry.id,
             Self::Gone(id) => id,
-            Self::Part(news) => &news.id,
-            Self::Problem(news) => &news.id,
+            Self::Part(update) => &update.id,
+            Self::Problem(update) => &update.id,
         }
     }
 
@@ -46,21 +46,21 @@ impl Subject {
 
     /// Returns the messages that are still needed on all channels. `now` is the run clock.
     #[must_use]
-    pub fn due(&self, seen: &Seen, now: Timestamp) -> Vec<Outgoing> {
+    pub fn due(&self, sent_log: &SentLog, now: Timestamp) -> Vec<Outgoing> {
         match self {
-            Self::Entry(entry) => decide(seen, entry, now),
-            Self::Gone(id) => decide_gone(seen, id),
-            Self::Part(news) => decide_part(seen, news),
-            Self::Problem(news) => decide_problem(seen, news),
+            Self::Entry(entry) => decide(sent_log, entry, now),
+            Self::Gone(id) => decide_gone(sent_log, id),
+            Self::Part(update) => decide_part(sent_log, update),
+            Self::Problem(update) => decide_problem(sent_log, update),
         }
     }
 
-    fn is_question(&self) -> bool {
+    fn needs_person(&self) -> bool {
         match self {
-            Self::Entry(entry) => is_question(entry),
+            Self::Entry(entry) => needs_person(entry),
             Self::Gone(_) => false,
-            Self::Part(news) => news.state.standing.is_trouble(),
-            Self::Problem(news) => !news.problem.is_over,
+            Self::Part(update) => update.state.standing.is_trouble(),
+            Self::Problem(update) => !update.problem.is_over,
         }
     }
 
@@ -81,11 +81,11 @@ pub struct Item {
 
 /// The result of queueing an item.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Put {
+pub enum PutOutcome {
     /// The item is queued, or a newer state of its entry already was.
-    In,
+    Queued,
     /// The item is queued, and this entry was dropped to make room.
-    Instead(EntryId),
+    Evicted(EntryId),
     /// The item was dropped, because it is not a question and the queue contains only questions.
     Dropped,
     /// The item is a question, but the queue contains only questions. It must be queued again
@@ -95,13 +95,13 @@ pub enum Put {
 
 /// The queue of one channel.
 #[derive(Debug)]
-pub struct Pending {
+pub struct PendingItems {
     max: usize,
     order: VecDeque<EntryId>,
     items: BTreeMap<EntryId, Item>,
 }
 
-impl Pending {
+impl PendingItems {
     /// Creates a queue for at most `max` entries, at least one.
     #[must_use]
     pub fn new(max: usize) -> Self {
@@ -126,24 +126,24 @@ impl Pending {
 
     /// Queues an item. A newer state replaces an older one and keeps its position. If the queue is
     /// full, the oldest item that is not a question is dropped.
-    pub fn put(&mut self, item: Item) -> Put {
+    pub fn put(&mut self, item: Item) -> PutOutcome {
         let id = item.subject.id().clone();
         if let Some(waiting) = self.items.get_mut(&id) {
             if item.subject.states() >= waiting.subject.states() {
                 *waiting = item;
             }
-            return Put::In;
+            return PutOutcome::Queued;
         }
-        let mut gone = Put::In;
+        let mut gone = PutOutcome::Queued;
         if self.items.len() >= self.max {
-            let old = self.order.iter().find(|id| self.items.get(*id).is_some_and(|i| !i.subject.is_question())).cloned();
+            let old = self.order.iter().find(|id| self.items.get(*id).is_some_and(|i| !i.subject.needs_person())).cloned();
             match old {
                 Some(old) => {
                     self.remove(&old);
-                    gone = Put::Instead(old);
+                    gone = PutOutcome::Evicted(old);
                 }
-                None if item.subject.is_question() => return Put::Full,
-                None => return Put::Dropped,
+                None if item.subject.needs_person() => return PutOutcome::Full,
+                None => return PutOutcome::Dropped,
             }
         }
         self.order.push_back(id.clone());

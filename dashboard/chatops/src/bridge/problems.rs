@@ -2,7 +2,7 @@
 
 use super::decide::Outgoing;
 use super::parts::decide_state;
-use super::seen::Seen;
+use super::sent_log::SentLog;
 use picket_core::ids::{EntryId, IncidentId, ServiceId};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
@@ -30,12 +30,12 @@ pub type ProblemsView = Arc<dyn Fn() -> Vec<Problem> + Send + Sync>;
 /// A problem with the id under which its messages are recorded, for example
 /// `problem-east/shop/cart`. All incidents about a workload share it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProblemNews {
+pub struct ProblemUpdate {
     pub id: EntryId,
     pub problem: Problem,
 }
 
-impl From<Problem> for ProblemNews {
+impl From<Problem> for ProblemUpdate {
     fn from(problem: Problem) -> Self {
         Self { id: format!("problem-{}", problem.workload).into(), problem }
     }
@@ -44,6 +44,6 @@ impl From<Problem> for ProblemNews {
 /// Returns the messages that are still needed for a problem: one when it starts, and one when it has
 /// ended.
 #[must_use]
-pub fn decide_problem(previous: &Seen, news: &ProblemNews) -> Vec<Outgoing> {
-    decide_state(previous, &news.id, Some(!news.problem.is_over))
+pub fn decide_problem(previous: &SentLog, update: &ProblemUpdate) -> Vec<Outgoing> {
+    decide_state(previous, &update.id, Some(!update.problem.is_over))
 }

@@ -1,10 +1,10 @@
 //! Processes the queue of one channel: sends messages, records them, and backs off
 //! while the channel is down.
 
-use super::decide::{Outgoing, Say};
-use super::lane::{Deliver, Lane};
+use super::decide::{Outgoing, MessageKind};
+use super::queue::{Deliver, ChannelQueue};
 use super::pending::{Item, Subject};
-use super::seen::Store;
+use super::sent_log::Store;
 use crate::Clock;
 use crate::retry::Backoff;
 use picket_core::ports::{PortError, PortResult};
@@ -17,7 +17,7 @@ pub struct Worker<D> {
     /// Sends the messages.
     pub deliver: D,
     /// The queue to process.
-    pub lane: Arc<Lane>,
+    pub queue: Arc<ChannelQueue>,
     /// The recorded messages about ledger entries.
     pub store: Arc<Store>,
     /// The recorded messages about components and workloads.
@@ -43,13 +43,13 @@ impl Default for Pauses {
 }
 
 /// Upper limit for a pause requested by the channel.
-const ASKED_MAX_MS: u64 = 10 * 60_000;
+const RETRY_AFTER_MAX_MS: u64 = 10 * 60_000;
 /// Maximum number of consecutive messages about one entry. The longest
 /// sequence is `AskedAgain`, `Ask`.
-const SAID_MAX: usize = 4;
+const MESSAGES_PER_ITEM_MAX: usize = 4;
 
 /// Why an item could not be processed.
-enum Failed {
+enum SendError {
     /// The channel is down.
     Down(PortError),
     /// The channel refused a message that a person must see.
@@ -61,24 +61,24 @@ impl<D: Deliver> Worker<D> {
     pub async fn run(self) {
         let mut failures = 0_u32;
         loop {
-            let item = self.lane.take().await;
-            let channel = self.lane.channel().as_str();
-            match self.tell(&item).await {
+            let item = self.queue.take().await;
+            let channel = self.queue.channel().as_str();
+            match self.send_due(&item).await {
                 Ok(()) => {
                     failures = 0;
-                    self.lane.note_trouble(None);
-                    self.lane.done(None);
+                    self.queue.set_last_error(None);
+                    self.queue.done(None);
                 }
-                Err(Failed::Refused(error)) => {
-                    tracing::error!(channel, entry = %item.subject.id(), %error, "a channel refused what a person must hear; it is tried again");
-                    self.lane.note_trouble(Some(error));
-                    self.lane.done(Some(Item { due: Some(Instant::now() + self.pauses.refused), ..item }));
+                Err(SendError::Refused(error)) => {
+                    tracing::error!(channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
+                    self.queue.set_last_error(Some(error));
+                    self.queue.done(Some(Item { due: Some(Instant::now() + self.pauses.refused), ..item }));
                 }
-                Err(Failed::Down(error)) => {
+                Err(SendError::Down(error)) => {
                     failures = failures.saturating_add(1);
-                    tracing::warn!(channel, entry = %item.subject.id(), %error, failures, "a channel is down; it is tried again");
-                    self.lane.note_trouble(Some(error.clone()));
-                    self.lane.done(Some(item));
+                    tracing::warn!(channel, entry = %item.subject.id(), %error, failures, "channel is down; retrying");
+                    self.queue.set_last_error(Some(error.clone()));
+                    self.queue.done(Some(item));
                     tokio::time::sleep(Duration::from_millis(self.pause_ms(&error, failures))).await;
                 }
             }
@@ -88,57 +88,57 @@ impl<D: Deliver> Worker<D> {
     fn pause_ms(&self, error: &PortError, failures: u32) -> u64 {
         let own = self.pauses.down.wait_ms(failures, None, rand::random()).unwrap_or(self.pauses.down.cap_ms);
         match error {
-            PortError::Full { retry_after_ms, .. } => own.max((*retry_after_ms).min(ASKED_MAX_MS)),
+            PortError::Full { retry_after_ms, .. } => own.max((*retry_after_ms).min(RETRY_AFTER_MAX_MS)),
             _ => own,
         }
     }
 
-    async fn tell(&self, item: &Item) -> Result<(), Failed> {
-        for _ in 0..SAID_MAX {
+    async fn send_due(&self, item: &Item) -> Result<(), SendError> {
+        for _ in 0..MESSAGES_PER_ITEM_MAX {
             let Some(next) = self.next(&item.subject) else { return Ok(()) };
-            let post = self.store_of(&item.subject).look(|seen| seen.of(&next.entry).and_then(|s| s.told(next.channel)?.post.clone()));
-            let said = self.deliver.say(next.say, &item.subject, item.stop_epoch, post.as_ref()).await;
-            let (result, post) = match said {
+            let post = self.store_of(&item.subject).read(|sent_log| sent_log.of(&next.entry).and_then(|s| s.last_message(next.channel)?.post.clone()));
+            let sent = self.deliver.send(next.kind, &item.subject, item.stop_epoch, post.as_ref()).await;
+            let (result, post) = match sent {
                 Ok(post) => ("sent", post),
                 Err(error @ (PortError::Unavailable { .. } | PortError::Full { .. } | PortError::Timeout { .. })) => {
-                    self.count(next.say, "down");
-                    return Err(Failed::Down(error));
+                    self.count(next.kind, "down");
+                    return Err(SendError::Down(error));
                 }
-                Err(error) if matches!(next.say, Say::Ask | Say::Page | Say::Raise) => {
-                    self.count(next.say, "refused");
-                    return Err(Failed::Refused(error));
+                Err(error) if matches!(next.kind, MessageKind::Ask | MessageKind::Page | MessageKind::Raise) => {
+                    self.count(next.kind, "refused");
+                    return Err(SendError::Refused(error));
                 }
                 Err(error) => {
-                    let channel = self.lane.channel().as_str();
-                    tracing::error!(channel, entry = %next.entry, say = next.say.as_str(), %error, "a channel refused news; they are left out");
+                    let channel = self.queue.channel().as_str();
+                    tracing::error!(channel, entry = %next.entry, say = next.kind.as_str(), %error, "channel rejected a status update; skipping it");
                     ("refused", post)
                 }
             };
-            self.count(next.say, result);
-            self.note(&next, &item.subject, post);
+            self.count(next.kind, result);
+            self.record(&next, &item.subject, post);
         }
         Ok(())
     }
 
     fn next(&self, subject: &Subject) -> Option<Outgoing> {
-        let all = self.store_of(subject).look(|seen| subject.due(seen, (self.clock)()));
-        all.into_iter().find(|out| out.channel == self.lane.channel())
+        let all = self.store_of(subject).read(|sent_log| subject.due(sent_log, (self.clock)()));
+        all.into_iter().find(|out| out.channel == self.queue.channel())
     }
 
     fn store_of(&self, subject: &Subject) -> &Store {
         if matches!(subject, Subject::Part(_) | Subject::Problem(_)) { &self.parts } else { &self.store }
     }
 
-    fn note(&self, said: &Outgoing, subject: &Subject, post: Option<crate::slack::client::PostRef>) {
-        let noted: PortResult<()> = self.store_of(subject).note(said, subject.entry(), post);
+    fn record(&self, sent: &Outgoing, subject: &Subject, post: Option<crate::slack::client::PostRef>) {
+        let noted: PortResult<()> = self.store_of(subject).record(sent, subject.entry(), post);
         if let Err(error) = noted {
-            tracing::error!(%error, "what was sent is not written down: after a restart it would be sent once more");
+            tracing::error!(%error, "cannot record a sent message; a restart will send it again");
             metrics::counter!("picket_chatops_unnoted_total").increment(1);
         }
     }
 
-    fn count(&self, say: Say, result: &'static str) {
-        let channel = self.lane.channel().as_str();
-        metrics::counter!("picket_chatops_sent_total", "channel" => channel, "say" => say.as_str(), "result" => result).increment(1);
+    fn count(&self, kind: MessageKind, result: &'static str) {
+        let channel = self.queue.channel().as_str();
+        metrics::counter!("picket_chatops_sent_total", "channel" => channel, "say" => kind.as_str(), "result" => result).increment(1);
     }
 }

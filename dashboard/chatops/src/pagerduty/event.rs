@@ -1,11 +1,11 @@
 //! Builds events for the Events API v2.
 
-use crate::bridge::decide::Say;
-use crate::bridge::parts::PartNews;
-use crate::bridge::problems::ProblemNews;
+use crate::bridge::decide::MessageKind;
+use crate::bridge::parts::PartUpdate;
+use crate::bridge::problems::ProblemUpdate;
 use crate::dashboard_link::Dashboard;
 use crate::secret::Secret;
-use crate::summary::{Summary, act};
+use crate::summary::{Summary, describe_action};
 use crate::text::clean;
 use crate::words;
 use picket_core::action::Digest;
@@ -42,12 +42,12 @@ pub fn dedup_key(id: &EntryId) -> String {
 /// Builds an event that opens an alert or updates the open one.
 #[must_use]
 pub fn trigger(routing_key: &Secret, entry: &LedgerEntry, dashboard: &Dashboard, now: Timestamp) -> Value {
-    let summary = Summary::of(Say::Raise, entry, now);
+    let summary = Summary::of(MessageKind::Raise, entry, now);
     let service = &entry.work.action().service;
     let mut details: Map<String, Value> = summary.facts.iter().map(|(label, value)| ((*label).to_owned(), value.clone().into())).collect();
     details.insert("Why".to_owned(), summary.body.into());
-    details.insert("Entry".to_owned(), summary.foot.into());
-    details.insert("Act".to_owned(), act(entry).into());
+    details.insert("Entry".to_owned(), summary.footer.into());
+    details.insert("Act".to_owned(), describe_action(entry).into());
     let mut event = json!({
         "routing_key": routing_key.expose(),
         "event_action": "trigger",
@@ -73,32 +73,32 @@ pub fn trigger(routing_key: &Secret, entry: &LedgerEntry, dashboard: &Dashboard,
 
 /// Builds an event that opens an alert for a component with a problem.
 #[must_use]
-pub fn trigger_part(routing_key: &Secret, news: &PartNews, dashboard: &Dashboard, now: Timestamp) -> Value {
+pub fn trigger_part(routing_key: &Secret, update: &PartUpdate, dashboard: &Dashboard, now: Timestamp) -> Value {
     let payload = json!({
         "source": "picket",
         "severity": severity(Severity::Two),
         "timestamp": words::rfc3339(now),
-        "component": clean(&news.state.part.to_string(), 120),
+        "component": clean(&update.state.part.to_string(), 120),
         "class": "silent_part",
     });
     let link = dashboard.parts().map(|url| (url, "The parts on picket's dashboard"));
-    trigger_state(routing_key, &news.id, Summary::part(&news.state), payload, link)
+    trigger_state(routing_key, &update.id, Summary::part(&update.state), payload, link)
 }
 
 /// Builds an event that opens an alert for a workload that is broken.
 #[must_use]
-pub fn trigger_problem(routing_key: &Secret, news: &ProblemNews, dashboard: &Dashboard, now: Timestamp) -> Value {
-    let workload = &news.problem.workload;
+pub fn trigger_problem(routing_key: &Secret, update: &ProblemUpdate, dashboard: &Dashboard, now: Timestamp) -> Value {
+    let workload = &update.problem.workload;
     let payload = json!({
         "source": clean(workload.cluster.as_str(), 120),
-        "severity": severity(news.problem.severity),
+        "severity": severity(update.problem.severity),
         "timestamp": words::rfc3339(now),
         "component": clean(&workload.name, 120),
         "group": clean(&workload.namespace, 120),
         "class": "broken_workload",
     });
-    let link = dashboard.incident(&news.problem.incident).map(|url| (url, "The incident on picket's dashboard"));
-    trigger_state(routing_key, &news.id, Summary::problem(&news.problem), payload, link)
+    let link = dashboard.incident(&update.problem.incident).map(|url| (url, "The incident on picket's dashboard"));
+    trigger_state(routing_key, &update.id, Summary::problem(&update.problem), payload, link)
 }
 
 fn trigger_state(routing_key: &Secret, id: &EntryId, summary: Summary, mut payload: Value, link: Option<(String, &str)>) -> Value {
@@ -131,13 +131,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn severities_are_pagerdutys() {
+    fn maps_severities() {
         let all = [Severity::One, Severity::Two, Severity::Three, Severity::Four].map(severity);
         assert_eq!(all, ["critical", "error", "warning", "info"]);
     }
 
     #[test]
-    fn a_key_is_one_entrys_and_short_enough() {
+    fn dedup_key_is_unique_and_bounded() {
         let (long, other) = ("a".repeat(300), "a".repeat(301));
         assert_eq!(dedup_key(&"act-7".into()), "picket-act-7");
         assert!(dedup_key(&long.as_str().into()).len() <= KEY_MAX);

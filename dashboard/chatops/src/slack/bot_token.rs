@@ -7,7 +7,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub enum BotToken {
     /// A fixed token.
-    Given(Secret),
+    Fixed(Secret),
     /// The current content of a file.
     File(Arc<TokenFile>),
 }
@@ -17,7 +17,7 @@ impl BotToken {
     #[must_use]
     pub fn current(&self) -> Secret {
         match self {
-            Self::Given(token) => token.clone(),
+            Self::Fixed(token) => token.clone(),
             Self::File(file) => Secret::new(&*file.current()),
         }
     }
@@ -26,7 +26,7 @@ impl BotToken {
     #[must_use]
     pub fn in_place_of(&self, refused: &Secret) -> Option<Secret> {
         match self {
-            Self::Given(_) => None,
+            Self::Fixed(_) => None,
             Self::File(file) => file.in_place_of(refused.expose()).map(|token| Secret::new(&*token)),
         }
     }
@@ -34,7 +34,7 @@ impl BotToken {
 
 impl From<Secret> for BotToken {
     fn from(token: Secret) -> Self {
-        Self::Given(token)
+        Self::Fixed(token)
     }
 }
 

@@ -70,13 +70,13 @@ pub struct Question {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ButtonRefused {
     /// The value has another format.
-    #[error("this button is not one of picket's")]
+    #[error("this is not a Picket button")]
     Malformed,
     /// The value was altered or signed with another key.
-    #[error("this button was not made by this picket, or was altered")]
+    #[error("this button was altered or comes from another Picket installation")]
     Forged,
     /// The question's deadline has passed.
-    #[error("the time to answer is over")]
+    #[error("the request has expired")]
     Expired,
 }
 
@@ -114,7 +114,7 @@ impl ButtonKey {
     /// # Errors
     /// `Unavailable` if the file cannot be read or created, `Damaged` if it
     /// does not contain 32 bytes.
-    pub fn read_or_make(path: &Path, random: &[u8; 32]) -> PortResult<Self> {
+    pub fn read_or_create(path: &Path, random: &[u8; 32]) -> PortResult<Self> {
         let unavailable =
             |e: std::io::Error| PortError::Unavailable { what: format!("the button key {}", path.display()), why: e.to_string() };
         match std::fs::File::open(path) {
@@ -123,7 +123,7 @@ impl ButtonKey {
                 file.take(33).read_to_end(&mut bytes).map_err(unavailable)?;
                 let bytes: [u8; 32] = bytes.try_into().map_err(|_| PortError::Damaged {
                     what: format!("the button key {}", path.display()),
-                    why: "it does not hold 32 bytes; remove it, and buttons that stand in chats stop working".to_owned(),
+                    why: "it is not 32 bytes long; delete it to generate a new key (buttons already posted will stop working)".to_owned(),
                 })?;
                 Ok(Self::new(&bytes))
             }
@@ -137,9 +137,9 @@ impl ButtonKey {
 
     /// Returns the signed `value` of a button, or `None` if it would be too long for Slack.
     #[must_use]
-    pub fn seal(&self, verb: Verb, question: &Question) -> Option<String> {
+    pub fn sign(&self, verb: Verb, question: &Question) -> Option<String> {
         let Question { entry, digest, stop_epoch, expires } = question.clone();
-        let mac = hex::encode(hmac::sign(&self.0, &sealed(verb, question)));
+        let mac = hex::encode(hmac::sign(&self.0, &signed_bytes(verb, question)));
         let value = serde_json::to_string(&Value { v: 1, entry, digest, stop: stop_epoch, exp: expires.0, mac }).ok()?;
         (crate::text::units(&value) <= VALUE_UNITS_MAX).then_some(value)
     }
@@ -149,7 +149,7 @@ impl ButtonKey {
     /// # Errors
     /// Returns an error if the value was not signed with this key or the question has expired. The
     /// signature is checked first.
-    pub fn open(&self, verb: Verb, value: &str, now: Timestamp) -> Result<Question, ButtonRefused> {
+    pub fn verify(&self, verb: Verb, value: &str, now: Timestamp) -> Result<Question, ButtonRefused> {
         if value.len() > 2 * VALUE_UNITS_MAX {
             return Err(ButtonRefused::Malformed);
         }
@@ -159,13 +159,13 @@ impl ButtonKey {
             return Err(ButtonRefused::Malformed);
         }
         let question = Question { entry: value.entry, digest: value.digest, stop_epoch: value.stop, expires: Timestamp(value.exp) };
-        hmac::verify(&self.0, &sealed(verb, &question), &tag).map_err(|_| ButtonRefused::Forged)?;
+        hmac::verify(&self.0, &signed_bytes(verb, &question), &tag).map_err(|_| ButtonRefused::Forged)?;
         if now > question.expires { Err(ButtonRefused::Expired) } else { Ok(question) }
     }
 }
 
 /// Encodes each part with its length, so that different questions never produce the same bytes.
-fn sealed(verb: Verb, question: &Question) -> Vec<u8> {
+fn signed_bytes(verb: Verb, question: &Question) -> Vec<u8> {
     let (stop, expires) = (question.stop_epoch.to_be_bytes(), question.expires.0.to_be_bytes());
     let parts = [DOMAIN, verb.as_str().as_bytes(), question.entry.0.as_bytes(), question.digest.0.as_bytes(), &stop, &expires];
     parts.iter().flat_map(|part| (part.len() as u64).to_be_bytes().into_iter().chain(part.iter().copied())).collect()
@@ -190,18 +190,18 @@ mod tests {
     }
 
     #[test]
-    fn a_button_opens_until_its_question_is_over() {
+    fn button_is_valid_until_expiry() {
         let key = ButtonKey::new(&[7; 32]);
-        let value = key.seal(Verb::Approve, &question()).unwrap();
-        assert_eq!(key.open(Verb::Approve, &value, Timestamp(1000)), Ok(question()));
-        assert_eq!(key.open(Verb::Approve, &value, Timestamp(1001)), Err(ButtonRefused::Expired));
+        let value = key.sign(Verb::Approve, &question()).unwrap();
+        assert_eq!(key.verify(Verb::Approve, &value, Timestamp(1000)), Ok(question()));
+        assert_eq!(key.verify(Verb::Approve, &value, Timestamp(1001)), Err(ButtonRefused::Expired));
         assert_eq!(format!("{key:?}"), "ButtonKey(hidden)");
     }
 
     #[test]
-    fn a_button_that_was_altered_does_nothing() {
+    fn rejects_altered_button() {
         let key = ButtonKey::new(&[7; 32]);
-        let value = key.seal(Verb::Deny, &question()).unwrap();
+        let value = key.sign(Verb::Deny, &question()).unwrap();
         let other = Digest::of(b"other work").0;
         let altered = [
             value.replace("act-7", "act-8"),
@@ -211,36 +211,36 @@ mod tests {
         ];
         for altered in altered {
             assert_ne!(altered, value);
-            assert_eq!(key.open(Verb::Deny, &altered, Timestamp(0)), Err(ButtonRefused::Forged), "{altered}");
+            assert_eq!(key.verify(Verb::Deny, &altered, Timestamp(0)), Err(ButtonRefused::Forged), "{altered}");
         }
         // The value of a "deny" button must not work as an approval.
-        assert_eq!(key.open(Verb::Approve, &value, Timestamp(0)), Err(ButtonRefused::Forged));
-        assert_eq!(ButtonKey::new(&[8; 32]).open(Verb::Deny, &value, Timestamp(0)), Err(ButtonRefused::Forged));
+        assert_eq!(key.verify(Verb::Approve, &value, Timestamp(0)), Err(ButtonRefused::Forged));
+        assert_eq!(ButtonKey::new(&[8; 32]).verify(Verb::Deny, &value, Timestamp(0)), Err(ButtonRefused::Forged));
     }
 
     #[test]
-    fn an_id_that_no_button_can_carry_has_none() {
+    fn overlong_id_gets_no_button() {
         let long = Question { entry: "a".repeat(2000).into(), ..question() };
-        assert_eq!(ButtonKey::new(&[7; 32]).seal(Verb::Deny, &long), None);
+        assert_eq!(ButtonKey::new(&[7; 32]).sign(Verb::Deny, &long), None);
     }
 
     #[test]
-    fn the_key_outlives_the_process_and_is_its_owners() {
+    fn key_file_is_persistent_and_private() {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("button.key");
-        let value = ButtonKey::read_or_make(&path, &[1; 32]).unwrap().seal(Verb::Approve, &question()).unwrap();
-        let again = ButtonKey::read_or_make(&path, &[2; 32]).unwrap();
-        assert!(again.open(Verb::Approve, &value, Timestamp(0)).is_ok());
+        let value = ButtonKey::read_or_create(&path, &[1; 32]).unwrap().sign(Verb::Approve, &question()).unwrap();
+        let again = ButtonKey::read_or_create(&path, &[2; 32]).unwrap();
+        assert!(again.verify(Verb::Approve, &value, Timestamp(0)).is_ok());
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         std::fs::write(&path, b"short").unwrap();
-        assert!(matches!(ButtonKey::read_or_make(&path, &[2; 32]), Err(PortError::Damaged { .. })));
+        assert!(matches!(ButtonKey::read_or_create(&path, &[2; 32]), Err(PortError::Damaged { .. })));
     }
 
     proptest! {
         #[test]
-        fn no_value_at_all_is_a_panic_or_a_yes(value in "\\PC{0,300}") {
-            prop_assert!(ButtonKey::new(&[7; 32]).open(Verb::Approve, &value, Timestamp(0)).is_err());
+        fn rejects_arbitrary_values(value in "\\PC{0,300}") {
+            prop_assert!(ButtonKey::new(&[7; 32]).verify(Verb::Approve, &value, Timestamp(0)).is_err());
         }
     }
 }

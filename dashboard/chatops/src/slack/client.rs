@@ -5,7 +5,7 @@
 use super::bot_token::BotToken;
 use super::message::Message;
 use super::response_url::ResponseUrl;
-use crate::http::{Http, Judged, Reply, outside_url};
+use crate::http::{Http, Disposition, Reply, parse_secure_url};
 use crate::secret::Secret;
 use picket_core::ports::{PortError, PortResult};
 use reqwest::Url;
@@ -24,7 +24,7 @@ pub struct PostRef {
 
 /// How messages are posted.
 #[derive(Clone)]
-pub enum Way {
+pub enum Transport {
     /// Through an incoming webhook, to its one channel.
     Webhook(Url),
     /// As a bot.
@@ -36,7 +36,7 @@ pub enum Way {
     },
 }
 
-impl fmt::Debug for Way {
+impl fmt::Debug for Transport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Webhook(_) => f.write_str("Webhook(hidden)"),
@@ -47,13 +47,13 @@ impl fmt::Debug for Way {
     }
 }
 
-impl Way {
+impl Transport {
     /// Posts through an incoming webhook.
     ///
     /// # Errors
     /// `Refused` if the address is invalid.
     pub fn webhook(address: &Secret) -> PortResult<Self> {
-        outside_url(address.expose()).map(Self::Webhook).map_err(|why| PortError::Refused { what: "slack.webhook".into(), why })
+        parse_secure_url(address.expose()).map(Self::Webhook).map_err(|why| PortError::Refused { what: "slack.webhook".into(), why })
     }
 
     /// Posts as a bot.
@@ -61,7 +61,7 @@ impl Way {
     /// # Errors
     /// `Refused` if the address of the Web API is invalid.
     pub fn bot(token: impl Into<BotToken>, channel: &str, api: &str) -> PortResult<Self> {
-        let api = outside_url(api).map_err(|why| PortError::Refused { what: "slack.api_url".into(), why })?;
+        let api = parse_secure_url(api).map_err(|why| PortError::Refused { what: "slack.api_url".into(), why })?;
         Ok(Self::Bot { token: token.into(), channel: channel.to_owned(), api })
     }
 }
@@ -69,12 +69,12 @@ impl Way {
 #[derive(Clone, Debug)]
 pub struct SlackClient {
     http: Http,
-    way: Way,
+    transport: Transport,
 }
 
 /// A response of the Web API, for successes and errors.
 #[derive(Deserialize)]
-struct Said {
+struct ApiResponse {
     ok: bool,
     error: Option<String>,
     channel: Option<String>,
@@ -82,14 +82,14 @@ struct Said {
 }
 
 /// Errors of the Web API after which a retry may succeed.
-const PASSING: &[&str] = &["ratelimited", "rate_limited", "internal_error", "fatal_error", "service_unavailable", "request_timeout"];
+const TRANSIENT_ERRORS: &[&str] = &["ratelimited", "rate_limited", "internal_error", "fatal_error", "service_unavailable", "request_timeout"];
 /// Errors that mean that a message can no longer be updated. A new one is posted instead.
-const UNCHANGEABLE: &[&str] = &["message_not_found", "cant_update_message", "edit_window_closed", "channel_not_found"];
+const NOT_EDITABLE_ERRORS: &[&str] = &["message_not_found", "cant_update_message", "edit_window_closed", "channel_not_found"];
 
 impl SlackClient {
     #[must_use]
-    pub const fn new(http: Http, way: Way) -> Self {
-        Self { http, way }
+    pub const fn new(http: Http, transport: Transport) -> Self {
+        Self { http, transport }
     }
 
     /// Posts a message. For a bot, returns a reference for updates.
@@ -97,15 +97,15 @@ impl SlackClient {
     /// # Errors
     /// Same as [`Http::post`]; also `Refused` if the Web API reports an error with status 200.
     pub async fn post(&self, message: &Message) -> PortResult<Option<PostRef>> {
-        match &self.way {
-            Way::Webhook(url) => {
+        match &self.transport {
+            Transport::Webhook(url) => {
                 let what = "Slack's incoming webhook";
                 self.http.post(what, url, None, &message.to_post(None), |reply| reply.by_status(what)).await?;
                 Ok(None)
             }
-            Way::Bot { channel, .. } => {
-                let said = self.call("chat.postMessage", &message.to_post(Some(channel))).await?;
-                Ok(said.channel.zip(said.ts).map(|(channel, ts)| PostRef { channel, ts }))
+            Transport::Bot { channel, .. } => {
+                let response = self.call("chat.postMessage", &message.to_post(Some(channel))).await?;
+                Ok(response.channel.zip(response.ts).map(|(channel, ts)| PostRef { channel, ts }))
             }
         }
     }
@@ -115,9 +115,9 @@ impl SlackClient {
     /// # Errors
     /// Same as [`SlackClient::post`]; also `NotFound` if the message can no longer be updated.
     pub async fn update(&self, post: &PostRef, message: &Message) -> PortResult<()> {
-        match &self.way {
-            Way::Webhook(_) => self.post(message).await.map(drop),
-            Way::Bot { .. } => self.call("chat.update", &message.to_update(&post.channel, &post.ts)).await.map(drop),
+        match &self.transport {
+            Transport::Webhook(_) => self.post(message).await.map(drop),
+            Transport::Bot { .. } => self.call("chat.update", &message.to_update(&post.channel, &post.ts)).await.map(drop),
         }
     }
 
@@ -131,18 +131,18 @@ impl SlackClient {
         self.call("chat.postMessage", &body).await.map(drop)
     }
 
-    /// Reads by a method of the Web API. Only for a bot.
+    /// Calls a read-only method of the Web API. Requires a bot token.
     ///
     /// # Errors
     /// Same as [`SlackClient::post`].
     pub async fn read(&self, method: &str, query: &[(&str, &str)]) -> PortResult<Value> {
-        let Way::Bot { token, api, .. } = &self.way else { return Err(no_bot(method)) };
+        let Transport::Bot { token, api, .. } = &self.transport else { return Err(no_bot(method)) };
         let what = format!("Slack's {method}");
         let mut url = api.join(method).map_err(|e| PortError::Refused { what: what.clone(), why: e.to_string() })?;
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
-        let reply = self.http.get(&what, &url, Some(&token.current()), |reply| judged(&what, reply)).await?;
+        let reply = self.http.get(&what, &url, Some(&token.current()), |reply| classify(&what, reply)).await?;
         serde_json::from_slice(&reply.body).map_err(|e| PortError::Unavailable { what, why: e.to_string() })
     }
 
@@ -155,20 +155,20 @@ impl SlackClient {
         self.http.post(what, to.url(), None, body, |reply| reply.by_status(what)).await.map(drop)
     }
 
-    async fn call(&self, method: &str, body: &Value) -> PortResult<Said> {
-        let Way::Bot { token, api, .. } = &self.way else { return Err(no_bot(method)) };
+    async fn call(&self, method: &str, body: &Value) -> PortResult<ApiResponse> {
+        let Transport::Bot { token, api, .. } = &self.transport else { return Err(no_bot(method)) };
         let what = format!("Slack's {method}");
         let url = api.join(method).map_err(|e| PortError::Refused { what: what.clone(), why: e.to_string() })?;
         let shown = token.current();
-        let mut posted = self.http.post(&what, &url, Some(&shown), body, |reply| judged(&what, reply)).await;
+        let mut posted = self.http.post(&what, &url, Some(&shown), body, |reply| classify(&what, reply)).await;
         // The message was not posted. Retry if the token has been renewed in the meantime.
         if matches!(posted, Err(PortError::Refused { .. }))
             && let Some(renewed) = token.in_place_of(&shown)
         {
-            posted = self.http.post(&what, &url, Some(&renewed), body, |reply| judged(&what, reply)).await;
+            posted = self.http.post(&what, &url, Some(&renewed), body, |reply| classify(&what, reply)).await;
         }
         serde_json::from_slice(&posted?.body)
-            .map_err(|_| PortError::Unavailable { what, why: "it answered something else than JSON".to_owned() })
+            .map_err(|_| PortError::Unavailable { what, why: "the response is not JSON".to_owned() })
     }
 }
 
@@ -177,23 +177,23 @@ fn no_bot(method: &str) -> PortError {
 }
 
 /// Evaluates a response. The Web API reports errors with status 200.
-fn judged(what: &str, reply: &Reply) -> Judged {
+fn classify(what: &str, reply: &Reply) -> Disposition {
     match reply.by_status(what) {
-        Judged::Done => {}
+        Disposition::Done => {}
         other => return other,
     }
-    match serde_json::from_slice::<Said>(&reply.body) {
-        Err(_) => Judged::Again("it answered something else than JSON".to_owned()),
-        Ok(said) if said.ok => Judged::Done,
-        Ok(said) => {
-            let error = crate::text::clean(&said.error.unwrap_or_default(), 100);
-            if PASSING.contains(&error.as_str()) {
-                Judged::Again(error)
-            } else if UNCHANGEABLE.contains(&error.as_str()) && what.ends_with("chat.update") {
-                Judged::Never(PortError::NotFound { what: format!("the message ({error})") })
+    match serde_json::from_slice::<ApiResponse>(&reply.body) {
+        Err(_) => Disposition::Retry("the response is not JSON".to_owned()),
+        Ok(response) if response.ok => Disposition::Done,
+        Ok(response) => {
+            let error = crate::text::clean(&response.error.unwrap_or_default(), 100);
+            if TRANSIENT_ERRORS.contains(&error.as_str()) {
+                Disposition::Retry(error)
+            } else if NOT_EDITABLE_ERRORS.contains(&error.as_str()) && what.ends_with("chat.update") {
+                Disposition::Fail(PortError::NotFound { what: format!("the message ({error})") })
             } else {
-                let why = format!("{error}; look at the app's scopes and channel, and at its token");
-                Judged::Never(PortError::Refused { what: what.to_owned(), why })
+                let why = format!("{error}; check the app's scopes, channel and token");
+                Disposition::Fail(PortError::Refused { what: what.to_owned(), why })
             }
         }
     }

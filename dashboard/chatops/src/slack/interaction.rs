@@ -15,7 +15,7 @@ pub const OPEN_ACTION_ID: &str = "picket_open";
 
 /// Restrictions for accepted button presses.
 #[derive(Clone, Debug)]
-pub struct Expected {
+pub struct AllowedSource {
     /// The workspace id; `None` accepts any.
     pub team: Option<String>,
     /// The app id; `None` accepts any.
@@ -26,12 +26,12 @@ pub struct Expected {
 
 /// Why a payload is not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotAPress {
+pub enum PayloadError {
     /// The payload does not match Slack's documentation.
     #[error("the payload is malformed: {0}")]
     Malformed(String),
     /// The payload is from another workspace or app.
-    #[error("the payload is of another {0} than the configured one")]
+    #[error("the payload is not from the configured {0}")]
     Foreign(&'static str),
 }
 
@@ -39,14 +39,14 @@ pub enum NotAPress {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Interaction {
     /// A press of a button that approves or denies. Its signature is not verified yet.
-    Press(Box<SealedPress>),
+    Press(Box<UnverifiedPress>),
     /// Another interaction that needs no response, such as the link to the dashboard.
     Other,
 }
 
 /// A button press whose button is not verified yet.
 #[derive(Clone, Debug, PartialEq)]
-pub struct SealedPress {
+pub struct UnverifiedPress {
     /// The account that pressed the button.
     pub user: SlackUser,
     /// The address for the response.
@@ -57,7 +57,7 @@ pub struct SealedPress {
     pressed_at: Timestamp,
 }
 
-/// A press of a button that Picket created and whose question is open. Only [`SealedPress::open`]
+/// A press of a button that Picket created and whose question is open. Only [`UnverifiedPress::verify`]
 /// creates values of this type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Press {
@@ -79,7 +79,7 @@ pub struct Press {
     pub request_id: RequestId,
 }
 
-impl SealedPress {
+impl UnverifiedPress {
     #[must_use]
     pub const fn verb(&self) -> Verb {
         self.verb
@@ -89,8 +89,8 @@ impl SealedPress {
     ///
     /// # Errors
     /// Returns an error if the button was altered, was not signed with this key, or has expired.
-    pub fn open(self, key: &ButtonKey, now: Timestamp) -> Result<Press, ButtonRefused> {
-        let Question { entry, digest, stop_epoch, expires } = key.open(self.verb, &self.value, now)?;
+    pub fn verify(self, key: &ButtonKey, now: Timestamp) -> Result<Press, ButtonRefused> {
+        let Question { entry, digest, stop_epoch, expires } = key.verify(self.verb, &self.value, now)?;
         let once = [self.action_ts.as_str(), self.user.as_str(), self.verb.as_str(), entry.as_str(), digest.0.as_str()].join("|");
         let request_id = RequestId(format!("slack-{}-{}", self.verb.as_str(), &Digest::of(once.as_bytes()).0[..32]));
         let Self { user, response_url, verb, pressed_at, .. } = self;
@@ -125,10 +125,10 @@ struct Action {
 /// Parses the body of a request with a valid signature.
 ///
 /// # Errors
-/// Returns [`NotAPress`] if the payload does not match the documentation, is from another workspace
+/// Returns [`PayloadError`] if the payload does not match the documentation, is from another workspace
 /// or app, or names a response address outside Slack.
-pub fn read(body: &[u8], expected: &Expected) -> Result<Interaction, NotAPress> {
-    let malformed = |why: &str| NotAPress::Malformed(why.to_owned());
+pub fn read(body: &[u8], expected: &AllowedSource) -> Result<Interaction, PayloadError> {
+    let malformed = |why: &str| PayloadError::Malformed(why.to_owned());
     let payload = {
         let mut payloads = form_urlencoded::parse(body).filter(|(name, _)| name == "payload");
         let first = payloads.next().ok_or_else(|| malformed("no `payload`"))?.1;
@@ -139,13 +139,13 @@ pub fn read(body: &[u8], expected: &Expected) -> Result<Interaction, NotAPress> 
     };
     // The parser's message may quote the payload, so report only the position.
     let payload: Payload = serde_json::from_str(&payload)
-        .map_err(|e| NotAPress::Malformed(format!("not the JSON of an interaction (column {})", e.column())))?;
+        .map_err(|e| PayloadError::Malformed(format!("not the JSON of an interaction (column {})", e.column())))?;
     let is = |wanted: &Option<String>, got: Option<&str>| wanted.as_deref().is_none_or(|wanted| got == Some(wanted));
     if !is(&expected.team, payload.team.as_ref().map(|t| t.id.as_str())) {
-        return Err(NotAPress::Foreign("workspace"));
+        return Err(PayloadError::Foreign("workspace"));
     }
     if !is(&expected.app, payload.api_app_id.as_deref()) {
-        return Err(NotAPress::Foreign("app"));
+        return Err(PayloadError::Foreign("app"));
     }
     if payload.kind != "block_actions" {
         return Ok(Interaction::Other);
@@ -154,15 +154,15 @@ pub fn read(body: &[u8], expected: &Expected) -> Result<Interaction, NotAPress> 
     if action.action_id == OPEN_ACTION_ID {
         return Ok(Interaction::Other);
     }
-    let verb = Verb::of_action(&action.action_id).ok_or_else(|| malformed("an action that picket does not know"))?;
+    let verb = Verb::of_action(&action.action_id).ok_or_else(|| malformed("unknown action"))?;
     let user = payload.user.ok_or_else(|| malformed("no user"))?;
-    let user = SlackUser::new(&user.id).map_err(|why| NotAPress::Malformed(format!("the user {why}")))?;
+    let user = SlackUser::new(&user.id).map_err(|why| PayloadError::Malformed(format!("the user {why}")))?;
     let response_url = payload.response_url.ok_or_else(|| malformed("no response_url"))?;
-    let response_url = expected.origin.check(&response_url).map_err(NotAPress::Malformed)?;
+    let response_url = expected.origin.check(&response_url).map_err(PayloadError::Malformed)?;
     let value = action.value.clone().ok_or_else(|| malformed("a button without a value"))?;
     let action_ts = action.action_ts.clone().ok_or_else(|| malformed("no action_ts"))?;
-    let pressed_at = timestamp(&action_ts).ok_or_else(|| malformed("an action_ts that is no time"))?;
-    Ok(Interaction::Press(Box::new(SealedPress { user, response_url, verb, value, action_ts, pressed_at })))
+    let pressed_at = timestamp(&action_ts).ok_or_else(|| malformed("action_ts is not a timestamp"))?;
+    Ok(Interaction::Press(Box::new(UnverifiedPress { user, response_url, verb, value, action_ts, pressed_at })))
 }
 
 /// Parses a Slack timestamp such as `1548426417.840180`: seconds and a fraction.
@@ -182,8 +182,8 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
 
-    fn expected() -> Expected {
-        Expected { team: Some("T1AB".into()), app: Some("A1AB".into()), origin: ResponseOrigin::new("https://hooks.slack.com").unwrap() }
+    fn expected() -> AllowedSource {
+        AllowedSource { team: Some("T1AB".into()), app: Some("A1AB".into()), origin: ResponseOrigin::new("https://hooks.slack.com").unwrap() }
     }
 
     fn key() -> ButtonKey {
@@ -202,7 +202,7 @@ mod tests {
             "channel": { "id": "C1AB", "name": "ops" }, "response_url": "https://hooks.slack.com/actions/T1AB/1/2",
             "actions": [{
                 "type": "button", "block_id": "b", "action_id": "picket_approve", "text": { "type": "plain_text", "text": "Approve" },
-                "value": key().seal(Verb::Approve, &question()).unwrap(), "action_ts": "1548426417.840180",
+                "value": key().sign(Verb::Approve, &question()).unwrap(), "action_ts": "1548426417.840180",
             }],
         })
     }
@@ -211,13 +211,13 @@ mod tests {
         form_urlencoded::Serializer::new(String::new()).append_pair("payload", &payload.to_string()).finish().into_bytes()
     }
 
-    fn with(pointer: &str, value: Value) -> Result<Interaction, NotAPress> {
+    fn with(pointer: &str, value: Value) -> Result<Interaction, PayloadError> {
         let mut altered = payload();
         *altered.pointer_mut(pointer).unwrap() = value;
         read(&form(&altered), &expected())
     }
 
-    fn pressed() -> SealedPress {
+    fn pressed() -> UnverifiedPress {
         match read(&form(&payload()), &expected()).unwrap() {
             Interaction::Press(press) => *press,
             Interaction::Other => panic!("not a press"),
@@ -225,16 +225,16 @@ mod tests {
     }
 
     #[test]
-    fn a_press_says_who_and_what() {
-        let press = pressed().open(&key(), Timestamp(0)).unwrap();
+    fn parses_press() {
+        let press = pressed().verify(&key(), Timestamp(0)).unwrap();
         assert_eq!((press.user.as_str(), press.verb, press.stop_epoch), ("U1AB", Verb::Approve, 3));
         assert_eq!((press.entry, press.digest, press.pressed_at), ("act-7".into(), Digest::of(b"work"), Timestamp(1_548_426_417_840)));
         assert!(press.request_id.0.starts_with("slack-approve-") && press.request_id.0.len() <= 64);
     }
 
     #[test]
-    fn the_same_press_has_the_same_request_id_and_another_has_not() {
-        let id = |press: SealedPress| press.open(&key(), Timestamp(0)).unwrap().request_id;
+    fn request_id_identifies_press() {
+        let id = |press: UnverifiedPress| press.verify(&key(), Timestamp(0)).unwrap().request_id;
         assert_eq!(id(pressed()), id(pressed()));
         let Interaction::Press(later) = with("/actions/0/action_ts", json!("1548426417.840181")).unwrap() else { panic!() };
         let Interaction::Press(other) = with("/user/id", json!("U2AB")).unwrap() else { panic!() };
@@ -243,12 +243,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_press_is_told_apart() {
+    fn classifies_other_payloads() {
         assert_eq!(with("/actions/0/action_id", json!(OPEN_ACTION_ID)), Ok(Interaction::Other));
         assert_eq!(with("/type", json!("message_action")), Ok(Interaction::Other));
-        assert_eq!(with("/team/id", json!("T2AB")), Err(NotAPress::Foreign("workspace")));
-        assert_eq!(with("/team", Value::Null), Err(NotAPress::Foreign("workspace")));
-        assert_eq!(with("/api_app_id", json!("A2AB")), Err(NotAPress::Foreign("app")));
+        assert_eq!(with("/team/id", json!("T2AB")), Err(PayloadError::Foreign("workspace")));
+        assert_eq!(with("/team", Value::Null), Err(PayloadError::Foreign("workspace")));
+        assert_eq!(with("/api_app_id", json!("A2AB")), Err(PayloadError::Foreign("app")));
         for (pointer, value) in [
             ("/actions", json!([])),
             ("/actions/0/action_id", json!("other")),
@@ -259,16 +259,16 @@ mod tests {
             ("/response_url", json!("https://evil.example/")),
             ("/response_url", Value::Null),
         ] {
-            assert!(matches!(with(pointer, value.clone()), Err(NotAPress::Malformed(_))), "{pointer} {value}");
+            assert!(matches!(with(pointer, value.clone()), Err(PayloadError::Malformed(_))), "{pointer} {value}");
         }
         for body in [&b""[..], b"payload=", b"payload=%7B", b"payload=[]", b"other=1", b"payload={}&payload={}", b"\xff\xfe"] {
-            assert!(matches!(read(body, &expected()), Err(NotAPress::Malformed(_))));
+            assert!(matches!(read(body, &expected()), Err(PayloadError::Malformed(_))));
         }
     }
 
     proptest! {
         #[test]
-        fn no_bytes_at_all_are_a_panic_or_a_press(bytes in proptest::collection::vec(any::<u8>(), 0..400), text in "\\PC{0,200}") {
+        fn arbitrary_bytes_are_never_a_press(bytes in proptest::collection::vec(any::<u8>(), 0..400), text in "\\PC{0,200}") {
             let wrapped = [b"payload=", bytes.as_slice()].concat();
             for body in [bytes.as_slice(), &wrapped, &form(&Value::String(text.clone())), &form(&json!({ "type": text, "actions": [{}] }))] {
                 let read = read(body, &expected());
@@ -277,13 +277,13 @@ mod tests {
         }
 
         #[test]
-        fn no_changed_byte_of_a_press_is_a_panic(at in 0usize..600, byte in any::<u8>()) {
+        fn corrupted_press_never_changes_question(at in 0usize..600, byte in any::<u8>()) {
             let mut body = form(&payload());
             let at = at % body.len();
             body[at] = byte;
             if let Ok(Interaction::Press(press)) = read(&body, &expected()) {
-                // After any change, the press either opens to the signed question or is refused.
-                if let Ok(press) = press.open(&key(), Timestamp(0)) {
+                // After any change, verification either returns the signed question or fails.
+                if let Ok(press) = press.verify(&key(), Timestamp(0)) {
                     prop_assert_eq!(press.digest, question().digest);
                     prop_assert_eq!(press.entry, question().entry);
                 }

@@ -6,7 +6,7 @@
 use super::button::{ButtonKey, Question, Verb};
 use super::interaction::OPEN_ACTION_ID;
 use crate::answers::silence::Proposal;
-use crate::bridge::decide::Say;
+use crate::bridge::decide::MessageKind;
 use crate::bridge::problems::Problem;
 use crate::dashboard_link::Dashboard;
 use crate::people::PersonName;
@@ -42,7 +42,7 @@ pub struct Message {
 
 /// Everything that a message needs besides the entry.
 #[derive(Copy, Clone, Debug)]
-pub struct Scene<'a> {
+pub struct MessageContext<'a> {
     /// Signs buttons. With `None`, the message has no buttons, because no listener is configured.
     pub key: Option<&'a ButtonKey>,
     pub dashboard: &'a Dashboard,
@@ -52,40 +52,40 @@ pub struct Scene<'a> {
     pub now: Timestamp,
 }
 
-/// Builds the message of kind `say` about an entry. Only questions have
+/// Builds the message of kind `send` about an entry. Only questions have
 /// buttons to approve and deny.
 #[must_use]
-pub fn message(say: Say, entry: &LedgerEntry, scene: Scene<'_>) -> Message {
-    let summary = Summary::of(say, entry, scene.now);
-    let buttons = match (say, scene.key) {
-        (Say::Ask, Some(key)) => answers(key, entry, scene),
+pub fn message(kind: MessageKind, entry: &LedgerEntry, context: MessageContext<'_>) -> Message {
+    let summary = Summary::of(kind, entry, context.now);
+    let buttons = match (kind, context.key) {
+        (MessageKind::Ask, Some(key)) => decision_buttons(key, entry, context),
         _ => Vec::new(),
     };
-    rendered(&summary, &entry.id, buttons, scene.dashboard)
+    render(&summary, &entry.id, buttons, context.dashboard)
 }
 
 /// Builds the message for an entry that the ledger no longer contains.
 #[must_use]
 pub fn gone(id: &EntryId, dashboard: &Dashboard) -> Message {
-    rendered(&Summary::gone(id), id, Vec::new(), dashboard)
+    render(&Summary::gone(id), id, Vec::new(), dashboard)
 }
 
 /// Builds the message for a component that has a problem or works again.
 #[must_use]
 pub fn part(state: &PartState, dashboard: &Dashboard) -> Message {
-    linked(&Summary::part(state), Vec::new(), dashboard.parts())
+    render_with_link(&Summary::part(state), Vec::new(), dashboard.parts())
 }
 
 /// Builds the message for a workload that is broken or works again.
 #[must_use]
 pub fn problem(problem: &Problem, dashboard: &Dashboard) -> Message {
-    linked(&Summary::problem(problem), Vec::new(), dashboard.incident(&problem.incident))
+    render_with_link(&Summary::problem(problem), Vec::new(), dashboard.incident(&problem.incident))
 }
 
 /// Builds a message without buttons for an answer.
 #[must_use]
 pub fn plain_message(summary: &Summary, link: Option<String>) -> Message {
-    linked(summary, Vec::new(), link)
+    render_with_link(summary, Vec::new(), link)
 }
 
 /// Builds the message that proposes a silence. Without a button, it names the command.
@@ -99,15 +99,15 @@ pub fn silence(proposal: &Proposal, why: &str, button: Option<(&ButtonKey, &Ques
             HEADER_MAX,
         ),
         body: clean(why, SECTION_MAX),
-        facts: proposal.listed().into_iter().map(|alert| ("Alert", alert)).take(FIELDS_MAX).collect(),
+        facts: proposal.alert_lines().into_iter().map(|alert| ("Alert", alert)).take(FIELDS_MAX).collect(),
         until: None,
-        foot: format!("`picket incident silence {}` lists them all and does it, too", clean(proposal.incident.as_str(), 120)),
+        footer: format!("To list and silence all of them from a terminal: `picket incident silence {}`", clean(proposal.incident.as_str(), 120)),
     };
     let button = button.and_then(|(key, question)| {
-        let value = key.seal(Verb::Silence, question)?;
+        let value = key.sign(Verb::Silence, question)?;
         Some(json!({ "type": "button", "action_id": Verb::Silence.action_id(), "text": plain(&format!("Silence for {lasts}"), 75), "value": value }))
     });
-    linked(&summary, button.into_iter().collect(), link)
+    render_with_link(&summary, button.into_iter().collect(), link)
 }
 
 /// Builds the message that replaces a proposed silence that was confirmed.
@@ -116,11 +116,11 @@ pub fn silenced(proposal: &Proposal, by: &PersonName, link: Option<String>) -> M
     let lasts = words::span(i64::from(proposal.minutes) * 60_000);
     let title = clean(&format!("Silenced for {lasts}: {}", proposal.service), HEADER_MAX);
     let facts = vec![("By", format!("human:{by}")), ("Alerts", proposal.alerts.len().to_string())];
-    let foot = clean(&format!("incident {}", proposal.incident), CONTEXT_MAX);
-    linked(&Summary { title, body: String::new(), facts, until: None, foot }, Vec::new(), link)
+    let footer = clean(&format!("incident {}", proposal.incident), CONTEXT_MAX);
+    render_with_link(&Summary { title, body: String::new(), facts, until: None, footer }, Vec::new(), link)
 }
 
-/// Builds the message for a decision on an entry that the board does not contain.
+/// Builds the message for a decision on an entry that is not in the cache.
 #[must_use]
 pub fn decided_by(verb: Verb, by: &PersonName, id: &EntryId, dashboard: &Dashboard) -> Message {
     let did = match verb {
@@ -130,14 +130,14 @@ pub fn decided_by(verb: Verb, by: &PersonName, id: &EntryId, dashboard: &Dashboa
     };
     let title = clean(&format!("{did}: {id}"), HEADER_MAX);
     let facts = vec![("By", format!("human:{by}"))];
-    rendered(&Summary { title, facts, body: String::new(), ..Summary::gone(id) }, id, Vec::new(), dashboard)
+    render(&Summary { title, facts, body: String::new(), ..Summary::gone(id) }, id, Vec::new(), dashboard)
 }
 
-fn rendered(summary: &Summary, id: &EntryId, buttons: Vec<Value>, dashboard: &Dashboard) -> Message {
-    linked(summary, buttons, dashboard.entry(id))
+fn render(summary: &Summary, id: &EntryId, buttons: Vec<Value>, dashboard: &Dashboard) -> Message {
+    render_with_link(summary, buttons, dashboard.entry(id))
 }
 
-fn linked(summary: &Summary, mut buttons: Vec<Value>, link: Option<String>) -> Message {
+fn render_with_link(summary: &Summary, mut buttons: Vec<Value>, link: Option<String>) -> Message {
     let mut blocks = vec![json!({ "type": "header", "text": plain(&summary.title, HEADER_MAX) })];
     if !summary.body.is_empty() {
         blocks.push(json!({ "type": "section", "text": plain(&summary.body, SECTION_MAX) }));
@@ -147,7 +147,7 @@ fn linked(summary: &Summary, mut buttons: Vec<Value>, link: Option<String>) -> M
     if !fields.is_empty() {
         blocks.push(json!({ "type": "section", "fields": fields }));
     }
-    let mut context = vec![plain(&summary.foot, CONTEXT_MAX)];
+    let mut context = vec![plain(&summary.footer, CONTEXT_MAX)];
     if let Some(until) = summary.until {
         context.push(json!({ "type": "mrkdwn", "verbatim": true, "text": local_time("Answer until ", until) }));
     }
@@ -158,25 +158,25 @@ fn linked(summary: &Summary, mut buttons: Vec<Value>, link: Option<String>) -> M
     if !buttons.is_empty() {
         blocks.push(json!({ "type": "actions", "elements": buttons }));
     }
-    Message { text: mild(&summary.title, TEXT_MAX), blocks }
+    Message { text: escape(&summary.title, TEXT_MAX), blocks }
 }
 
-fn answers(key: &ButtonKey, entry: &LedgerEntry, scene: Scene<'_>) -> Vec<Value> {
+fn decision_buttons(key: &ButtonKey, entry: &LedgerEntry, context: MessageContext<'_>) -> Vec<Value> {
     let question = Question {
         entry: entry.id.clone(),
         digest: entry.digest.clone(),
-        stop_epoch: scene.stop_epoch,
-        expires: entry.deadline.unwrap_or(scene.now.plus_ms(ANSWER_MS)),
+        stop_epoch: context.stop_epoch,
+        expires: entry.deadline.unwrap_or(context.now.plus_ms(ANSWER_MS)),
     };
     let button = |verb: Verb, text: &str, style: &str| {
-        let value = key.seal(verb, &question)?;
+        let value = key.sign(verb, &question)?;
         Some(json!({ "type": "button", "action_id": verb.action_id(), "text": plain(text, 75), "style": style, "value": value }))
     };
     let Some(mut approve) = button(Verb::Approve, "Approve", "primary") else { return Vec::new() };
     // Ask for confirmation, because it is easy to press a button on a phone by accident.
     approve["confirm"] = json!({
-        "title": plain("Approve this act?", 100),
-        "text": plain(&crate::summary::act(entry), 300),
+        "title": plain("Approve this action?", 100),
+        "text": plain(&crate::summary::describe_action(entry), 300),
         "confirm": plain("Approve", 30),
         "deny": plain("Not yet", 30),
     });
@@ -185,11 +185,11 @@ fn answers(key: &ButtonKey, entry: &LedgerEntry, scene: Scene<'_>) -> Vec<Value>
 
 /// Builds a text object that Slack does not parse as markup.
 fn plain(text: &str, max: usize) -> Value {
-    json!({ "type": "plain_text", "emoji": false, "text": mild(text, max) })
+    json!({ "type": "plain_text", "emoji": false, "text": escape(text, max) })
 }
 
 /// Escapes the characters that start Slack's control sequences.
-fn mild(text: &str, max: usize) -> String {
+fn escape(text: &str, max: usize) -> String {
     escaped(text, max, |c| match c {
         '&' => Some("&amp;"),
         '<' => Some("&lt;"),
@@ -240,8 +240,8 @@ impl Message {
 /// Builds the body for a `response_url` with a text that only the person who
 /// pressed the button can see.
 #[must_use]
-pub fn whisper(text: &str) -> Value {
-    let text = mild(&crate::text::clean(text, TEXT_MAX), TEXT_MAX);
+pub fn ephemeral(text: &str) -> Value {
+    let text = escape(&crate::text::clean(text, TEXT_MAX), TEXT_MAX);
     let block = json!({ "type": "section", "text": { "type": "plain_text", "emoji": false, "text": text } });
     json!({ "response_type": "ephemeral", "replace_original": false, "text": text, "blocks": [block], "mrkdwn": false, "parse": "none" })
 }

@@ -1,6 +1,6 @@
 //! Slack messages with buttons, and the handling of button presses.
 
-pub mod answered;
+pub mod press_log;
 pub mod bot_token;
 pub mod button;
 pub mod client;

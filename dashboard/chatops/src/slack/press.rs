@@ -1,15 +1,15 @@
 //! Turns a button press into a decision and shows the result in Slack.
 
-use super::answered::{Answered, Known};
+use super::press_log::{PressLog, PressStatus};
 use super::button::{ButtonKey, Verb};
 use super::client::SlackClient;
-use super::interaction::{Expected, Press, SealedPress};
-use super::message::{self, Scene};
+use super::interaction::{AllowedSource, Press, UnverifiedPress};
+use super::message::{self, MessageContext};
 use crate::Clock;
 use crate::answers::silence::Silences;
 use crate::approver::Approver;
-use crate::bridge::board::Board;
-use crate::bridge::decide::Say;
+use crate::bridge::entry_cache::EntryCache;
+use crate::bridge::decide::MessageKind;
 use crate::dashboard_link::Dashboard;
 use crate::people::{ApproverName, Directory};
 use crate::retry::Backoff;
@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Everything that is needed to handle button presses.
-pub struct Desk<A> {
+pub struct PressHandler<A> {
     /// The app's signing secret.
     pub signing: Secret,
     /// Signs and verifies buttons.
@@ -35,9 +35,9 @@ pub struct Desk<A> {
     /// Sends the responses.
     pub client: Arc<SlackClient>,
     /// The newest known state of the ledger entries.
-    pub board: Arc<Board>,
+    pub entry_cache: Arc<EntryCache>,
     /// Restrictions for accepted button presses.
-    pub expected: Expected,
+    pub expected: AllowedSource,
     pub dashboard: Dashboard,
     /// The run clock, which the deadlines of questions use.
     pub clock: Clock,
@@ -48,38 +48,38 @@ pub struct Desk<A> {
     /// Retries of the call to the coordinator, all with the same request id.
     pub backoff: Backoff,
     /// The questions answered so far.
-    pub answered: Mutex<Answered>,
+    pub answered: Mutex<PressLog>,
     /// Limits the number of presses in progress.
-    pub presses: Presses,
+    pub presses: PressLimiter,
     /// The proposed silences.
     pub silences: Arc<Silences>,
 }
 
 /// Limits the number of button presses in progress.
 #[derive(Clone, Debug)]
-pub struct Presses {
-    places: Arc<Semaphore>,
+pub struct PressLimiter {
+    slots: Arc<Semaphore>,
     max: u32,
 }
 
-impl Presses {
+impl PressLimiter {
     /// Allows `max` presses at a time, at least one.
     #[must_use]
     pub fn new(max: u32) -> Self {
         let max = max.max(1);
-        Self { places: Arc::new(Semaphore::new(max as usize)), max }
+        Self { slots: Arc::new(Semaphore::new(max as usize)), max }
     }
 
     /// Reserves a slot until the result is dropped. Returns `None` if none is free.
     #[must_use]
-    pub fn place(&self) -> Option<OwnedSemaphorePermit> {
-        self.places.clone().try_acquire_owned().ok()
+    pub fn try_acquire(&self) -> Option<OwnedSemaphorePermit> {
+        self.slots.clone().try_acquire_owned().ok()
     }
 
     /// Waits until no press is in progress, at most for `deadline`. Returns
     /// true if all have finished.
-    pub async fn ended(&self, deadline: Duration) -> bool {
-        tokio::time::timeout(deadline, self.places.acquire_many(self.max)).await.is_ok_and(|all| all.is_ok())
+    pub async fn wait_idle(&self, deadline: Duration) -> bool {
+        tokio::time::timeout(deadline, self.slots.acquire_many(self.max)).await.is_ok_and(|all| all.is_ok())
     }
 }
 
@@ -90,46 +90,46 @@ pub const APPROVE_BACKOFF: Backoff = Backoff { base_ms: 500, cap_ms: 5000, attem
 
 /// The result of a button press.
 #[derive(Clone, Debug, PartialEq)]
-enum Came {
+enum PressReply {
     /// The coordinator accepted the decision.
     Done,
     /// Respond only to the person who pressed the button. Contains the label
     /// for metrics and the text.
-    Whisper(&'static str, String),
+    Ephemeral(&'static str, String),
     /// No response is needed.
     Silent,
 }
 
-impl<A: Approver> Desk<A> {
+impl<A: Approver> PressHandler<A> {
     /// Handles a button press and responds through its `response_url`. If Slack does not accept the
     /// response, an error is logged.
-    pub async fn take(&self, sealed: SealedPress) {
-        let (user, verb, to) = (sealed.user.clone(), sealed.verb(), sealed.response_url.clone());
+    pub async fn handle(&self, unverified: UnverifiedPress) {
+        let (user, verb, to) = (unverified.user.clone(), unverified.verb(), unverified.response_url.clone());
         let approver = self.directory.approver(&user);
-        let (result, body) = match (approver, sealed.open(&self.key, (self.clock)())) {
+        let (result, body) = match (approver, unverified.verify(&self.key, (self.clock)())) {
             (Err(no), _) => {
                 tracing::warn!(%user, verb = verb.as_str(), why = %no, "a press in Slack was refused");
-                ("not_an_approver", Some(message::whisper(&format!("Nothing was done: {no}."))))
+                ("not_an_approver", Some(message::ephemeral(&format!("Nothing was done: {no}."))))
             }
             (Ok(person), Err(no)) => {
                 tracing::warn!(%user, person = %person.person(), verb = verb.as_str(), why = %no, "a press in Slack was refused");
                 (
                     "bad_button",
-                    Some(message::whisper(&format!("Nothing was done: {no}. Look at the dashboard for where the entry stands."))),
+                    Some(message::ephemeral(&format!("Nothing was done: {no}. The dashboard shows the entry's current state."))),
                 )
             }
             (Ok(person), Ok(press)) if press.verb == Verb::Silence => self.silence(&person, &press).await,
             (Ok(person), Ok(press)) => match self.decide(&person, &press).await {
-                Came::Done => ("done", Some(self.decision(&person, &press))),
-                Came::Whisper(result, text) => (result, Some(message::whisper(&text))),
-                Came::Silent => ("repeat", None),
+                PressReply::Done => ("done", Some(self.decision(&person, &press))),
+                PressReply::Ephemeral(result, text) => (result, Some(message::ephemeral(&text))),
+                PressReply::Silent => ("repeat", None),
             },
         };
         metrics::counter!("picket_chatops_presses_total", "verb" => verb.as_str(), "result" => result).increment(1);
         if let Some(body) = body
             && let Err(error) = self.client.respond(&to, &body).await
         {
-            tracing::error!(%error, result, "a press in Slack was carried out or refused, and Slack did not take the answer");
+            tracing::error!(%error, result, "cannot send the result of a button press to Slack");
         }
     }
 
@@ -138,49 +138,49 @@ impl<A: Approver> Desk<A> {
         let incident = press.entry.as_str().into();
         match self.silences.confirm(&incident, &press.digest, &format!("human:{}", person.person())).await {
             Ok(proposal) => ("done", Some(message::silenced(&proposal, person.person(), self.dashboard.incident(&incident)).to_replace())),
-            Err(error) => ("failed", Some(message::whisper(&format!("The alerts are not silenced: {error}.")))),
+            Err(error) => ("failed", Some(message::ephemeral(&format!("The alerts are not silenced: {error}.")))),
         }
     }
 
-    async fn decide(&self, person: &ApproverName, press: &Press) -> Came {
-        let known = self.answered().note(press);
+    async fn decide(&self, person: &ApproverName, press: &Press) -> PressReply {
+        let known = self.answered().record(press);
         match known {
-            Known::Repeat => return Came::Silent,
-            Known::Decided(by, verb) => return Came::Whisper("late", already(verb, by.as_str())),
-            Known::New => {}
+            PressStatus::Repeat => return PressReply::Silent,
+            PressStatus::Decided(by, verb) => return PressReply::Ephemeral("late", already_decided(verb, by.as_str())),
+            PressStatus::New => {}
         }
-        let said = self.ask(person, press).await;
-        let (result, came) = match said {
+        let response = self.submit(person, press).await;
+        let (result, reply) = match response {
             Ok(Answer::Refused { violations }) => {
                 let why: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
-                ("refused", Came::Whisper("refused", self.refusal(press, &why.join("; "))))
+                ("refused", PressReply::Ephemeral("refused", self.refusal(press, &why.join("; "))))
             }
             // Two people must approve this entry. The question stays open for the second one.
             Ok(Answer::Decided { decision: Decision::AwaitingApproval, .. }) => {
                 self.answered().forget(press);
-                ("first_of_two", Came::Whisper("first_of_two", "Your yes is on record. A second person must say yes too.".to_owned()))
+                ("first_of_two", PressReply::Ephemeral("first_of_two", "Approval recorded. One more approval is needed.".to_owned()))
             }
             Ok(_) => {
                 self.answered().decided(press, person.person());
-                ("done", Came::Done)
+                ("done", PressReply::Done)
             }
             Err(error) => {
                 self.answered().forget(press);
                 let advice = match &error {
                     PortError::Refused { .. } | PortError::Damaged { .. } => "Pressing again will not help",
-                    PortError::Timeout { .. } => "Whether it was done is not known: look at the dashboard, or press again",
+                    PortError::Timeout { .. } => "The outcome is unknown: check the dashboard or press again",
                     _ => "Press again",
                 };
-                ("failed", Came::Whisper("failed", format!("Nothing is known to be done: {error}. {advice}.")))
+                ("failed", PressReply::Ephemeral("failed", format!("Your decision was not confirmed: {error}. {advice}.")))
             }
         };
         tracing::info!(person = %person.person(), entry = %press.entry, verb = press.verb.as_str(), result, "a button was pressed in Slack");
-        came
+        reply
     }
 
     /// Retries until the coordinator answers. The request id ensures that the
     /// decision is applied only once.
-    async fn ask(&self, person: &ApproverName, press: &Press) -> PortResult<Answer> {
+    async fn submit(&self, person: &ApproverName, press: &Press) -> PortResult<Answer> {
         let mut tried = 0;
         loop {
             let call = async {
@@ -199,8 +199,8 @@ impl<A: Approver> Desk<A> {
                 other => return other,
             };
             tried += 1;
-            let asked_ms = if let PortError::Full { retry_after_ms, .. } = &error { Some(*retry_after_ms) } else { None };
-            match self.backoff.wait_ms(tried, asked_ms, rand::random()) {
+            let requested_ms = if let PortError::Full { retry_after_ms, .. } = &error { Some(*retry_after_ms) } else { None };
+            match self.backoff.wait_ms(tried, requested_ms, rand::random()) {
                 Some(wait_ms) => tokio::time::sleep(Duration::from_millis(wait_ms)).await,
                 None => return Err(error),
             }
@@ -210,7 +210,7 @@ impl<A: Approver> Desk<A> {
     /// Builds the message that replaces the question after the decision.
     fn decision(&self, person: &ApproverName, press: &Press) -> Value {
         let now = (self.clock)();
-        let Some(mut entry) = self.board.get(&press.entry) else {
+        let Some(mut entry) = self.entry_cache.get(&press.entry) else {
             return message::decided_by(press.verb, person.person(), &press.entry, &self.dashboard).to_replace();
         };
         if entry.state == EntryState::AwaitingApproval {
@@ -227,17 +227,17 @@ impl<A: Approver> Desk<A> {
             }
             entry.history.push((now, entry.state));
         }
-        let scene = Scene { key: None, dashboard: &self.dashboard, stop_epoch: press.stop_epoch, now };
-        message::message(Say::Answered, &entry, scene).to_replace()
+        let context = MessageContext { key: None, dashboard: &self.dashboard, stop_epoch: press.stop_epoch, now };
+        message::message(MessageKind::Answered, &entry, context).to_replace()
     }
 
     /// Explains a refusal by the coordinator. If another person has already
     /// decided, it names that person.
     fn refusal(&self, press: &Press, why: &str) -> String {
         if let Some((by, verb)) = self.answered().by(press) {
-            return already(verb, by.as_str());
+            return already_decided(verb, by.as_str());
         }
-        if let Some(entry) = self.board.get(&press.entry)
+        if let Some(entry) = self.entry_cache.get(&press.entry)
             && entry.state != EntryState::AwaitingApproval
         {
             if summary::denied_by_a_person(&entry) {
@@ -245,18 +245,18 @@ impl<A: Approver> Desk<A> {
                 return format!("Already decided: denied by {by}.");
             }
             if let Some(by) = &entry.approved_by {
-                return already(Verb::Approve, by);
+                return already_decided(Verb::Approve, by);
             }
         }
         format!("The coordinator refused: {why}.")
     }
 
-    fn answered(&self) -> std::sync::MutexGuard<'_, Answered> {
+    fn answered(&self) -> std::sync::MutexGuard<'_, PressLog> {
         self.answered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn already(verb: Verb, by: &str) -> String {
+fn already_decided(verb: Verb, by: &str) -> String {
     let did = match verb {
         Verb::Approve => "approved",
         Verb::Deny => "denied",

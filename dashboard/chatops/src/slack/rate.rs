@@ -27,7 +27,7 @@ impl RateLimit {
     }
 
     /// Counts a request at `now_ms` on any monotonic clock. Returns false if it exceeds the limit.
-    pub fn take(&mut self, from: IpAddr, now_ms: u64) -> bool {
+    pub fn allow(&mut self, from: IpAddr, now_ms: u64) -> bool {
         if !self.buckets.contains_key(&from) && self.buckets.len() >= self.sources_max {
             let silent = self.buckets.iter().min_by_key(|(_, b)| b.at_ms).map(|(ip, _)| *ip);
             silent.map(|ip| self.buckets.remove(&ip));
@@ -49,20 +49,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_passes_and_then_the_rate_holds() {
+    fn limits_rate_after_burst() {
         let mut limit = RateLimit::new(2.0, 3.0, 10);
         let one: IpAddr = [10, 0, 0, 1].into();
-        let taken: Vec<_> = (0..5).map(|_| limit.take(one, 0)).collect();
+        let taken: Vec<_> = (0..5).map(|_| limit.allow(one, 0)).collect();
         assert_eq!(taken, [true, true, true, false, false]);
-        assert!(limit.take([10, 0, 0, 2].into(), 0), "another source is not held up");
-        assert_eq!((limit.take(one, 400), limit.take(one, 500), limit.take(one, 500)), (false, true, false));
+        assert!(limit.allow([10, 0, 0, 2].into(), 0), "another source is not held up");
+        assert_eq!((limit.allow(one, 400), limit.allow(one, 500), limit.allow(one, 500)), (false, true, false));
     }
 
     #[test]
     fn sources_are_bounded() {
         let mut limit = RateLimit::new(1.0, 1.0, 2);
         for last in 0..100 {
-            limit.take([10, 0, 0, last].into(), u64::from(last));
+            limit.allow([10, 0, 0, last].into(), u64::from(last));
         }
         assert_eq!(limit.buckets.len(), 2);
     }

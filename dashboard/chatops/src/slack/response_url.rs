@@ -31,7 +31,7 @@ impl ResponseOrigin {
     /// # Errors
     /// Returns why the address is invalid.
     pub fn new(text: &str) -> Result<Self, String> {
-        crate::http::outside_url(text).map(Self)
+        crate::http::parse_secure_url(text).map(Self)
     }
 
     /// Validates an address from a button press: same scheme, host and port, no user or password,
@@ -40,11 +40,11 @@ impl ResponseOrigin {
     /// # Errors
     /// Returns why the address is invalid, without quoting it.
     pub fn check(&self, text: &str) -> Result<ResponseUrl, String> {
-        let url = crate::http::outside_url(text).map_err(|why| format!("the response_url {why}"))?;
+        let url = crate::http::parse_secure_url(text).map_err(|why| format!("the response_url {why}"))?;
         if url.origin() == self.0.origin() {
             Ok(ResponseUrl(url))
         } else {
-            Err("the response_url names another host than Slack's".to_owned())
+            Err("the response_url does not point to Slack".to_owned())
         }
     }
 }
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_go_to_slack_alone() {
+    fn accepts_only_slack_origin() {
         let slack = ResponseOrigin::new("https://hooks.slack.com").unwrap();
         assert!(slack.check("https://hooks.slack.com/actions/T1/2/3").is_ok());
         for bad in [
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_test_host_is_a_loopback_host() {
+    fn allows_http_only_on_loopback() {
         let local = ResponseOrigin::new("http://127.0.0.1:4000").unwrap();
         assert!(local.check("http://127.0.0.1:4000/r").is_ok());
         assert!(local.check("http://127.0.0.1:4001/r").is_err());

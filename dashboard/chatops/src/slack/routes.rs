@@ -2,7 +2,7 @@
 //! validated and acknowledged at once, and the result is sent later to its `response_url`.
 
 use super::interaction::{self, Interaction};
-use super::press::Desk;
+use super::press::PressHandler;
 use super::rate::RateLimit;
 use super::signature::{self, BODY_BYTES_MAX};
 use crate::approver::Approver;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 /// Limits for requests.
 #[derive(Copy, Clone, Debug)]
-pub struct Bounds {
+pub struct RequestLimits {
     /// Requests per second from one address. Behind a proxy, all requests
     /// share the proxy's address.
     pub per_s: f64,
@@ -29,7 +29,7 @@ pub struct Bounds {
     pub body_deadline: Duration,
 }
 
-impl Default for Bounds {
+impl Default for RequestLimits {
     fn default() -> Self {
         Self { per_s: 10.0, burst: 40.0, body_deadline: Duration::from_millis(1500) }
     }
@@ -38,31 +38,31 @@ impl Default for Bounds {
 /// Maximum number of addresses with a request rate.
 const SOURCES_MAX: usize = 4096;
 
-struct Door<A> {
-    desk: Arc<Desk<A>>,
+struct Endpoint<A> {
+    handler: Arc<PressHandler<A>>,
     rate: Mutex<RateLimit>,
-    bounds: Bounds,
+    bounds: RequestLimits,
     since: Instant,
 }
 
 /// Serves `POST /slack/interactions` and `GET /healthz`. The limit per address requires
 /// [`Router::into_make_service_with_connect_info`] with [`SocketAddr`].
-pub fn router<A: Approver>(desk: Arc<Desk<A>>, bounds: Bounds) -> Router {
-    let door = Door { desk, rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst, SOURCES_MAX)), bounds, since: Instant::now() };
-    Router::new().route("/slack/interactions", post(interactions::<A>)).route("/healthz", get(async || "ok\n")).with_state(Arc::new(door))
+pub fn router<A: Approver>(handler: Arc<PressHandler<A>>, bounds: RequestLimits) -> Router {
+    let endpoint = Endpoint { handler, rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst, SOURCES_MAX)), bounds, since: Instant::now() };
+    Router::new().route("/slack/interactions", post(interactions::<A>)).route("/healthz", get(async || "ok\n")).with_state(Arc::new(endpoint))
 }
 
-async fn interactions<A: Approver>(State(door): State<Arc<Door<A>>>, request: Request) -> (StatusCode, &'static str) {
-    let answer = door.take(request).await;
+async fn interactions<A: Approver>(State(endpoint): State<Arc<Endpoint<A>>>, request: Request) -> (StatusCode, &'static str) {
+    let answer = endpoint.handle(request).await;
     metrics::counter!("picket_chatops_interactions_total", "status" => answer.0.as_str().to_owned()).increment(1);
     answer
 }
 
-impl<A: Approver> Door<A> {
-    async fn take(&self, request: Request) -> (StatusCode, &'static str) {
+impl<A: Approver> Endpoint<A> {
+    async fn handle(&self, request: Request) -> (StatusCode, &'static str) {
         let from = request.extensions().get::<ConnectInfo<SocketAddr>>().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |c| c.0.ip());
         let now_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
-        if !self.rate.lock().unwrap_or_else(PoisonError::into_inner).take(from, now_ms) {
+        if !self.rate.lock().unwrap_or_else(PoisonError::into_inner).allow(from, now_ms) {
             return (StatusCode::TOO_MANY_REQUESTS, "too many requests\n");
         }
         let (parts, body) = request.into_parts();
@@ -72,28 +72,28 @@ impl<A: Approver> Door<A> {
         };
         let header = |name: &str| parts.headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default();
         let (timestamp, signed) = (header("x-slack-request-timestamp"), header("x-slack-signature"));
-        let now_s = (self.desk.wall)().0.div_euclid(1000);
-        if let Err(why) = signature::verify(&self.desk.signing, timestamp, signed, &body, now_s) {
-            tracing::warn!(%from, %why, "a request that is not Slack's");
+        let now_s = (self.handler.wall)().0.div_euclid(1000);
+        if let Err(why) = signature::verify(&self.handler.signing, timestamp, signed, &body, now_s) {
+            tracing::warn!(%from, %why, "rejected a request that is not signed by Slack");
             return (StatusCode::UNAUTHORIZED, "not signed by Slack\n");
         }
-        match interaction::read(&body, &self.desk.expected) {
+        match interaction::read(&body, &self.handler.expected) {
             Err(why) => {
-                tracing::warn!(%why, "an interaction of Slack's cannot be read");
-                (StatusCode::BAD_REQUEST, "not an interaction that picket knows\n")
+                tracing::warn!(%why, "cannot parse a Slack interaction");
+                (StatusCode::BAD_REQUEST, "unknown interaction\n")
             }
             Ok(Interaction::Other) => (StatusCode::OK, ""),
             Ok(Interaction::Press(press)) => {
-                let Some(place) = self.desk.presses.place() else {
-                    tracing::error!("too many presses are being carried out; one was turned away");
+                let Some(slot) = self.handler.presses.try_acquire() else {
+                    tracing::error!("too many button presses in progress; rejected one");
                     return (StatusCode::SERVICE_UNAVAILABLE, "too many presses at once; press again\n");
                 };
-                let desk = self.desk.clone();
+                let handler = self.handler.clone();
                 // Acknowledge without waiting for the coordinator. The task ends
                 // by its own deadlines.
                 tokio::spawn(async move {
-                    desk.take(*press).await;
-                    drop(place);
+                    handler.handle(*press).await;
+                    drop(slot);
                 });
                 (StatusCode::OK, "")
             }
@@ -102,15 +102,15 @@ impl<A: Approver> Door<A> {
 
     async fn read(&self, headers: &HeaderMap, body: Body) -> Result<Vec<u8>, (StatusCode, &'static str)> {
         const TOO_LARGE: (StatusCode, &str) = (StatusCode::PAYLOAD_TOO_LARGE, "the body is larger than 256 KiB\n");
-        let said: Option<u64> = headers.get("content-length").and_then(|v| v.to_str().ok()).and_then(|v| v.parse().ok());
-        if said.is_some_and(|bytes| bytes > BODY_BYTES_MAX as u64) {
+        let declared: Option<u64> = headers.get("content-length").and_then(|v| v.to_str().ok()).and_then(|v| v.parse().ok());
+        if declared.is_some_and(|bytes| bytes > BODY_BYTES_MAX as u64) {
             return Err(TOO_LARGE);
         }
         match tokio::time::timeout(self.bounds.body_deadline, Limited::new(body, BODY_BYTES_MAX).collect()).await {
             Ok(Ok(read)) => Ok(read.to_bytes().to_vec()),
             Ok(Err(error)) if error.is::<LengthLimitError>() => Err(TOO_LARGE),
-            Ok(Err(_)) => Err((StatusCode::BAD_REQUEST, "the body broke off\n")),
-            Err(_) => Err((StatusCode::REQUEST_TIMEOUT, "the body came too slowly\n")),
+            Ok(Err(_)) => Err((StatusCode::BAD_REQUEST, "incomplete request body\n")),
+            Err(_) => Err((StatusCode::REQUEST_TIMEOUT, "timed out reading the request body\n")),
         }
     }
 }

@@ -12,7 +12,7 @@ pub const SKEW_S_MAX: i64 = 300;
 
 /// Why a request is not accepted as Slack's.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotSlack {
+pub enum SignatureError {
     /// No signing secret is configured.
     #[error("the signing secret is empty")]
     NoSecret,
@@ -37,27 +37,27 @@ pub enum NotSlack {
 /// wall clock in Unix seconds. The comparison takes constant time.
 ///
 /// # Errors
-/// Returns [`NotSlack`] if the request cannot be verified.
-pub fn verify(secret: &Secret, timestamp: &str, signature: &str, body: &[u8], now_s: i64) -> Result<(), NotSlack> {
+/// Returns [`SignatureError`] if the request cannot be verified.
+pub fn verify(secret: &Secret, timestamp: &str, signature: &str, body: &[u8], now_s: i64) -> Result<(), SignatureError> {
     if secret.is_empty() {
-        return Err(NotSlack::NoSecret);
+        return Err(SignatureError::NoSecret);
     }
     if body.len() > BODY_BYTES_MAX {
-        return Err(NotSlack::TooLarge);
+        return Err(SignatureError::TooLarge);
     }
     // Accept only digits. Otherwise different texts could represent the same number.
     if timestamp.is_empty() || timestamp.len() > 12 || !timestamp.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(NotSlack::Timestamp);
+        return Err(SignatureError::Timestamp);
     }
-    let sent_s: i64 = timestamp.parse().map_err(|_| NotSlack::Timestamp)?;
+    let sent_s: i64 = timestamp.parse().map_err(|_| SignatureError::Timestamp)?;
     if now_s.abs_diff(sent_s) > SKEW_S_MAX.unsigned_abs() {
-        return Err(NotSlack::Stale);
+        return Err(SignatureError::Stale);
     }
     let mut tag = [0_u8; 32];
-    let digits = signature.strip_prefix("v0=").ok_or(NotSlack::Form)?;
-    hex::decode_to_slice(digits, &mut tag).map_err(|_| NotSlack::Form)?;
+    let digits = signature.strip_prefix("v0=").ok_or(SignatureError::Form)?;
+    hex::decode_to_slice(digits, &mut tag).map_err(|_| SignatureError::Form)?;
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes());
-    hmac::verify(&key, &signed(timestamp, body), &tag).map_err(|_| NotSlack::Wrong)
+    hmac::verify(&key, &signed(timestamp, body), &tag).map_err(|_| SignatureError::Wrong)
 }
 
 /// Creates the signature that Slack would send, for tests and local mock servers.
@@ -85,50 +85,50 @@ mod tests {
         &user_id=U2CERLKJA&user_name=roadrunner&command=%2Fwebhook-collect&text=&response_url=https%3A%2F%2Fhooks.slack.com%2Fcommands\
         %2FT1DC2JH3J%2F397700885554%2F96rGlfmibIGlgcZRskXaIFfN&trigger_id=398738663015.47445629121.803a0bc887a14d10d2c447fce8b6703c";
 
-    fn check(timestamp: &str, signature: &str, body: &str, now_s: i64) -> Result<(), NotSlack> {
+    fn check(timestamp: &str, signature: &str, body: &str, now_s: i64) -> Result<(), SignatureError> {
         verify(&Secret::new(SECRET), timestamp, signature, body.as_bytes(), now_s)
     }
 
     #[test]
-    fn slacks_own_example_holds() {
+    fn accepts_example_from_slack_docs() {
         assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, NOW_S), Ok(()));
         assert_eq!(sign(&Secret::new(SECRET), TIMESTAMP, BODY.as_bytes()), SIGNATURE);
     }
 
     #[test]
-    fn anything_else_does_not() {
-        assert_eq!(check(TIMESTAMP, SIGNATURE, &BODY.replace("roadrunner", "coyote"), NOW_S), Err(NotSlack::Wrong));
-        assert_eq!(check("1531420619", SIGNATURE, BODY, NOW_S), Err(NotSlack::Wrong));
+    fn rejects_altered_request() {
+        assert_eq!(check(TIMESTAMP, SIGNATURE, &BODY.replace("roadrunner", "coyote"), NOW_S), Err(SignatureError::Wrong));
+        assert_eq!(check("1531420619", SIGNATURE, BODY, NOW_S), Err(SignatureError::Wrong));
         let other = verify(&Secret::new("other"), TIMESTAMP, SIGNATURE, BODY.as_bytes(), NOW_S);
-        assert_eq!(other, Err(NotSlack::Wrong));
-        assert_eq!(verify(&Secret::default(), TIMESTAMP, SIGNATURE, BODY.as_bytes(), NOW_S), Err(NotSlack::NoSecret));
-        assert_eq!(check(TIMESTAMP, SIGNATURE, &"a".repeat(BODY_BYTES_MAX + 1), NOW_S), Err(NotSlack::TooLarge));
+        assert_eq!(other, Err(SignatureError::Wrong));
+        assert_eq!(verify(&Secret::default(), TIMESTAMP, SIGNATURE, BODY.as_bytes(), NOW_S), Err(SignatureError::NoSecret));
+        assert_eq!(check(TIMESTAMP, SIGNATURE, &"a".repeat(BODY_BYTES_MAX + 1), NOW_S), Err(SignatureError::TooLarge));
     }
 
     #[test]
-    fn five_minutes_count_in_both_directions() {
-        for (off, expected) in [(300, Ok(())), (-300, Ok(())), (301, Err(NotSlack::Stale)), (-301, Err(NotSlack::Stale))] {
+    fn limits_clock_skew_in_both_directions() {
+        for (off, expected) in [(300, Ok(())), (-300, Ok(())), (301, Err(SignatureError::Stale)), (-301, Err(SignatureError::Stale))] {
             assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, NOW_S + off), expected, "{off}");
         }
-        assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, i64::MIN), Err(NotSlack::Stale));
+        assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, i64::MIN), Err(SignatureError::Stale));
     }
 
     #[test]
-    fn what_is_malformed_is_refused() {
+    fn rejects_malformed_headers() {
         for timestamp in
             ["", "-1531420618", "+1531420618", " 1531420618", "1531420618.0", "1e9", "99999999999999999999", "１５３１４２０６１８"]
         {
-            assert_eq!(check(timestamp, SIGNATURE, BODY, NOW_S), Err(NotSlack::Timestamp), "{timestamp}");
+            assert_eq!(check(timestamp, SIGNATURE, BODY, NOW_S), Err(SignatureError::Timestamp), "{timestamp}");
         }
         let upper = SIGNATURE.replacen("v0", "v1", 1);
         for signature in ["", "v0=", "v0", &SIGNATURE[3..], &upper, &SIGNATURE[..65], &format!("{SIGNATURE}00"), "v0=zz", "v0=é"] {
-            assert_eq!(check(TIMESTAMP, signature, BODY, NOW_S), Err(NotSlack::Form), "{signature}");
+            assert_eq!(check(TIMESTAMP, signature, BODY, NOW_S), Err(SignatureError::Form), "{signature}");
         }
     }
 
     proptest! {
         #[test]
-        fn nothing_forged_holds_and_nothing_panics(
+        fn rejects_arbitrary_signatures(
             timestamp in "\\PC{0,20}|[0-9]{1,12}", signature in "\\PC{0,80}|v0=[0-9a-f]{64}",
             body in proptest::collection::vec(any::<u8>(), 0..200), now_s in any::<i64>(),
         ) {

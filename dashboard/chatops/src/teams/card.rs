@@ -13,24 +13,24 @@ const TEXT_MAX: usize = 2000;
 /// parse Markdown. Facts do parse it, so their text is escaped.
 #[must_use]
 pub fn card(summary: &Summary, id: &EntryId, dashboard: &Dashboard) -> Value {
-    linked(summary, dashboard.entry(id))
+    render_with_link(summary, dashboard.entry(id))
 }
 
 /// Same as [`card`], with another link or none.
 #[must_use]
-pub fn linked(summary: &Summary, link: Option<String>) -> Value {
+pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
     let mut body = vec![run(&summary.title, "Large", "Bolder")];
     if !summary.body.is_empty() {
         body.push(run(&summary.body, "Default", "Default"));
     }
-    let facts: Vec<_> = summary.facts.iter().map(|(label, value)| json!({ "title": label, "value": mild(value) })).collect();
+    let facts: Vec<_> = summary.facts.iter().map(|(label, value)| json!({ "title": label, "value": escape(value) })).collect();
     if !facts.is_empty() {
         body.push(json!({ "type": "FactSet", "facts": facts }));
     }
-    body.push(run(&summary.foot, "Small", "Lighter"));
+    body.push(run(&summary.footer, "Small", "Lighter"));
     let mut content = json!({
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
-        "type": "AdaptiveCard", "version": "1.4", "fallbackText": mild(&summary.title), "body": body, "msteams": { "width": "Full" },
+        "type": "AdaptiveCard", "version": "1.4", "fallbackText": escape(&summary.title), "body": body, "msteams": { "width": "Full" },
     });
     if let Some(url) = link {
         content["actions"] = json!([{ "type": "Action.OpenUrl", "title": "Open the dashboard", "url": url }]);
@@ -45,7 +45,7 @@ fn run(text: &str, size: &str, weight: &str) -> Value {
 }
 
 /// Escapes Markdown, and also `<`, because `<at>` mentions people.
-fn mild(text: &str) -> String {
+fn escape(text: &str) -> String {
     escaped(text, TEXT_MAX, |c| match c {
         '\\' => Some("\\\\"),
         '*' => Some("\\*"),

@@ -1,11 +1,11 @@
 //! The Microsoft Teams channel of the bridge.
 
-use super::card::{card, linked};
+use super::card::{card, render_with_link};
 use crate::Clock;
-use crate::bridge::decide::{Channel, Say};
-use crate::bridge::lane::{Deliver, Subject};
+use crate::bridge::decide::{Channel, MessageKind};
+use crate::bridge::queue::{Deliver, Subject};
 use crate::dashboard_link::Dashboard;
-use crate::http::{Http, outside_url};
+use crate::http::{Http, parse_secure_url};
 use crate::secret::Secret;
 use crate::slack::client::PostRef;
 use crate::summary::Summary;
@@ -25,7 +25,7 @@ impl TeamsDelivery {
     /// # Errors
     /// `Refused` if the address is invalid.
     pub fn new(http: Http, webhook: &Secret, dashboard: Dashboard, clock: Clock) -> PortResult<Self> {
-        let webhook = outside_url(webhook.expose()).map_err(|why| PortError::Refused { what: "teams.webhook".into(), why })?;
+        let webhook = parse_secure_url(webhook.expose()).map_err(|why| PortError::Refused { what: "teams.webhook".into(), why })?;
         Ok(Self { http, webhook, dashboard, clock })
     }
 }
@@ -35,13 +35,13 @@ impl Deliver for TeamsDelivery {
         Channel::Teams
     }
 
-    async fn say(&self, say: Say, subject: &Subject, _: u64, _: Option<&PostRef>) -> PortResult<Option<PostRef>> {
+    async fn send(&self, kind: MessageKind, subject: &Subject, _: u64, _: Option<&PostRef>) -> PortResult<Option<PostRef>> {
         let what = "the Teams workflow";
         let body = match subject {
-            Subject::Entry(entry) => card(&Summary::of(say, entry, (self.clock)()), &entry.id, &self.dashboard),
+            Subject::Entry(entry) => card(&Summary::of(kind, entry, (self.clock)()), &entry.id, &self.dashboard),
             Subject::Gone(id) => card(&Summary::gone(id), id, &self.dashboard),
-            Subject::Part(news) => linked(&Summary::part(&news.state), self.dashboard.parts()),
-            Subject::Problem(news) => linked(&Summary::problem(&news.problem), self.dashboard.incident(&news.problem.incident)),
+            Subject::Part(update) => render_with_link(&Summary::part(&update.state), self.dashboard.parts()),
+            Subject::Problem(update) => render_with_link(&Summary::problem(&update.problem), self.dashboard.incident(&update.problem.incident)),
         };
         self.http.post(what, &self.webhook, None, &body, |reply| reply.by_status(what)).await?;
         Ok(None)

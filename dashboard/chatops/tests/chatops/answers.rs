@@ -1,12 +1,12 @@
 //! Tests the answers to alerts: in Grafana and Slack with a mock, and silences with a real Alertmanager.
 
-use super::outside::{DEADLINE, Outside, eventually, quick_http};
+use super::mock::{DEADLINE, MockServer, eventually, quick_http};
 use super::slack_shape::check_body;
 use picket_chatops::answers::alertmanager::{Alertmanager, Labels};
 use picket_chatops::answers::answerer::{Answer, Answerer, Pace};
 use picket_chatops::answers::finding::Finding;
-use picket_chatops::answers::given::Given;
-use picket_chatops::answers::grafana::GrafanaNotes;
+use picket_chatops::answers::answer_log::AnswerLog;
+use picket_chatops::answers::grafana::GrafanaAnnotations;
 use picket_chatops::answers::settings::{GrafanaSettings, SilenceSettings};
 use picket_chatops::answers::silence::{Proposal, SilenceProposals, Silences};
 use picket_chatops::answers::silence_requests::{SilenceRequest, SilenceRequests};
@@ -14,7 +14,7 @@ use picket_chatops::answers::thread::ThreadReplies;
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::retry::Backoff;
 use picket_chatops::secret::Secret;
-use picket_chatops::slack::client::{SlackClient, Way};
+use picket_chatops::slack::client::{SlackClient, Transport};
 use picket_chatops::wall_clock;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, Principal, ServiceId};
@@ -82,12 +82,12 @@ fn finding() -> Finding {
     Finding::of(&record("bad_deployment")).unwrap()
 }
 
-fn bot(outside: &Outside) -> Arc<SlackClient> {
-    Arc::new(SlackClient::new(quick_http(), Way::bot(Secret::new("xoxb-1"), "C1AB", &outside.url("/api/")).unwrap()))
+fn bot(mock: &MockServer) -> Arc<SlackClient> {
+    Arc::new(SlackClient::new(quick_http(), Transport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap()))
 }
 
 #[test]
-fn only_what_alerts_are_part_of_is_answered_and_only_once_it_is_known() {
+fn finding_requires_alert_and_verdict() {
     let mut record = record("bad_deployment");
     assert_eq!(finding().alert_names(), ["KubePodCrashLooping"]);
     record.incident.anomalies[0].detector = picket_core::anomaly::DetectorKind::Forecast;
@@ -95,34 +95,34 @@ fn only_what_alerts_are_part_of_is_answered_and_only_once_it_is_known() {
     let mut record = self::record("bad_deployment");
     record.diagnosis.as_mut().unwrap().verdict =
         picket_core::diagnosis::Verdict::Abstained { why: picket_core::diagnosis::Abstention::UnknownCause };
-    assert_eq!(Finding::of(&record), None, "it is looked into");
+    assert_eq!(Finding::of(&record), None, "the diagnosis is still in progress");
     record.needs_person_since = Some(Timestamp(1));
     assert!(Finding::of(&record).is_some(), "it is left to a person");
 }
 
 #[tokio::test]
-async fn a_diagnosis_becomes_one_annotation_through_failures_and_restarts() {
-    let (outside, bus, folder) = (Outside::start().await, Topics::default(), tempfile::tempdir().unwrap());
+async fn annotates_once_despite_failures_and_restarts() {
+    let (mock, bus, folder) = (MockServer::start().await, Topics::default(), tempfile::tempdir().unwrap());
     let token_file = folder.path().join("token");
     std::fs::write(&token_file, "\u{feff}glsa_1\r\n").unwrap();
-    let settings = GrafanaSettings { url: outside.url("/grafana"), token_file: token_file.display().to_string() };
+    let settings = GrafanaSettings { url: mock.url("/grafana"), token_file: token_file.display().to_string() };
     let pace = Pace {
-        look: Duration::from_millis(10),
+        poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
         failures: Backoff { base_ms: 10, cap_ms: 20, attempts: 100 },
     };
     let start = || {
-        let given = Arc::new(Given::open(folder.path().join("answered.json")).unwrap());
-        let notes = GrafanaNotes::new(quick_http(), &settings).unwrap();
-        tokio::spawn(Answerer::new(bus.clone(), notes, given, pace).run())
+        let answer_log = Arc::new(AnswerLog::open(folder.path().join("answered.json")).unwrap());
+        let notes = GrafanaAnnotations::new(quick_http(), &settings).unwrap();
+        tokio::spawn(Answerer::new(bus.clone(), notes, answer_log, pace).run())
     };
     let publish = async |cause: &str| bus.put("incident.inc-1", serde_json::to_vec(&record(cause)).unwrap()).await.unwrap();
-    let notes = || outside.sent("/grafana/api/annotations").into_iter().filter(|sent| sent.body.is_object()).collect::<Vec<_>>();
-    outside.set_down("/grafana", true);
+    let notes = || mock.sent("/grafana/api/annotations").into_iter().filter(|sent| sent.body.is_object()).collect::<Vec<_>>();
+    mock.set_down("/grafana", true);
     publish("bad_deployment").await;
     let first = start();
-    outside.wait("/grafana/api/annotations", 4).await;
-    outside.set_down("/grafana", false);
+    mock.wait("/grafana/api/annotations", 4).await;
+    mock.set_down("/grafana", false);
     eventually("the annotation is written", || !notes().is_empty()).await;
     eventually("it is on record", || folder.path().join("answered.json").exists()).await;
     first.abort();
@@ -140,9 +140,9 @@ async fn a_diagnosis_becomes_one_annotation_through_failures_and_restarts() {
 }
 
 #[tokio::test]
-async fn a_diagnosis_is_a_reply_to_the_message_of_its_alert() {
-    let outside = Outside::start().await;
-    outside.script("/api/auth.test", 200, None, r#"{"ok":true,"bot_id":"B0PICKET"}"#);
+async fn replies_in_alert_thread() {
+    let mock = MockServer::start().await;
+    mock.script("/api/auth.test", 200, None, r#"{"ok":true,"bot_id":"B0PICKET"}"#);
     let of_alertmanager = |ts: &str, title: &str| json!({ "ts": ts, "bot_id": "B1", "text": "", "attachments": [{ "title": title }] });
     let messages = json!([
         { "ts": "9.0", "bot_id": "B0PICKET", "text": "cart has a firing alert, KubePodCrashLooping" },
@@ -151,12 +151,12 @@ async fn a_diagnosis_is_a_reply_to_the_message_of_its_alert() {
         of_alertmanager("6.0", "[FIRING:1] KubePodCrashLooping (cart shop)"),
         of_alertmanager("5.0", "[FIRING:1] KubePodCrashLoopingOften (cart shop)"),
     ]);
-    let replies = ThreadReplies::new(bot(&outside), "C9AB", Dashboard::new("https://picket.example").unwrap());
-    outside.script("/api/conversations.history", 200, None, r#"{"ok":true,"messages":[]}"#);
+    let replies = ThreadReplies::new(bot(&mock), "C9AB", Dashboard::new("https://picket.example").unwrap());
+    mock.script("/api/conversations.history", 200, None, r#"{"ok":true,"messages":[]}"#);
     assert!(matches!(replies.answer(&finding()).await, Err(PortError::NotFound { .. })), "it may be posted yet");
-    outside.script("/api/conversations.history", 200, None, &json!({ "ok": true, "messages": messages }).to_string());
+    mock.script("/api/conversations.history", 200, None, &json!({ "ok": true, "messages": messages }).to_string());
     replies.answer(&finding()).await.unwrap();
-    let reply = outside.sent("/api/chat.postMessage").remove(0);
+    let reply = mock.sent("/api/chat.postMessage").remove(0);
     check_body(&reply.body);
     assert_eq!((&reply.body["channel"], &reply.body["thread_ts"]), (&json!("C9AB"), &json!("6.0")));
     assert!(reply.body.to_string().contains("https://picket.example/#/incident/inc-1"));
@@ -222,9 +222,9 @@ impl Drop for Server {
 }
 
 #[tokio::test]
-async fn a_confirmed_silence_covers_the_alerts_that_were_shown_and_no_other() {
+async fn silences_only_confirmed_alerts() {
     _ = rustls::crypto::ring::default_provider().install_default();
-    let (server, outside, bus, folder) = (Server::start().await, Outside::start().await, Topics::default(), tempfile::tempdir().unwrap());
+    let (server, mock, bus, folder) = (Server::start().await, MockServer::start().await, Topics::default(), tempfile::tempdir().unwrap());
     server.fire(&["cart-1", "search-1"]).await;
 
     let settings = SilenceSettings { cluster: "main".into(), url: server.url(""), ..SilenceSettings::default() };
@@ -234,14 +234,14 @@ async fn a_confirmed_silence_covers_the_alerts_that_were_shown_and_no_other() {
         bus: bus.clone(),
         silences: silences.clone(),
         service_of: Arc::new(service_of),
-        slack: Some((bot(&outside), None)),
+        slack: Some((bot(&mock), None)),
         dashboard: Dashboard::default(),
         clock: wall_clock(),
     };
     proposals.answer(&finding()).await.unwrap();
-    check_body(&outside.sent("/api/chat.postMessage").remove(0).body);
-    let told = || async { serde_json::from_slice::<Proposal>(&bus.latest("silence.inc-1", 0).await.unwrap()[0].value).unwrap() };
-    let proposal = told().await;
+    check_body(&mock.sent("/api/chat.postMessage").remove(0).body);
+    let published = || async { serde_json::from_slice::<Proposal>(&bus.latest("silence.inc-1", 0).await.unwrap()[0].value).unwrap() };
+    let proposal = published().await;
     assert_eq!(proposal.alerts.iter().map(|labels| labels["pod"].as_str()).collect::<Vec<_>>(), ["cart-1"]);
     assert_eq!(server.get("/api/v2/silences").await.unwrap(), json!([]), "nobody has confirmed it");
 
@@ -262,19 +262,19 @@ async fn a_confirmed_silence_covers_the_alerts_that_were_shown_and_no_other() {
     let until = tokio::time::Instant::now() + DEADLINE;
     for (digest, signer, why) in [
         (proposal.digest.clone(), None, "it is not signed"),
-        (proposal.digest.clone(), Some("agent:sre"), "agent:sre is no person"),
+        (proposal.digest.clone(), Some("agent:sre"), "agent:sre is not a person"),
         (Digest::of(b"others"), Some("human:kim"), "the alerts have changed"),
     ] {
         ask(digest, signer).await;
-        while !told().await.failed.is_some_and(|failed| failed.contains(why)) {
-            assert!(tokio::time::Instant::now() < until, "`{why}` is not said: {:?}", told().await);
+        while !published().await.failed.is_some_and(|failed| failed.contains(why)) {
+            assert!(tokio::time::Instant::now() < until, "`{why}` was not reported: {:?}", published().await);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         assert_eq!(server.get("/api/v2/silences").await.unwrap(), json!([]), "{why}");
     }
     ask(proposal.digest.clone(), Some("human:kim")).await;
-    while told().await.silenced_by.as_deref() != Some("human:kim") {
-        assert!(tokio::time::Instant::now() < until, "{:?}", told().await);
+    while published().await.silenced_by.as_deref() != Some("human:kim") {
+        assert!(tokio::time::Instant::now() < until, "{:?}", published().await);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let silenced = server.get("/api/v2/silences").await.unwrap();

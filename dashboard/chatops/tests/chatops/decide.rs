@@ -1,8 +1,8 @@
 //! Tests which messages are sent for every path through the ledger's states.
 
-use super::entries::{ANSWER_MS, START, asking, mild, moved, through};
-use picket_chatops::bridge::decide::{Channel, Outgoing, Say, decide, decide_gone};
-use picket_chatops::bridge::seen::{ENTRIES_MAX, Seen, Store};
+use super::entries::{ANSWER_MS, START, awaiting_approval, low_severity, moved, through};
+use picket_chatops::bridge::decide::{Channel, Outgoing, MessageKind, decide, decide_gone};
+use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentLog, Store};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState as S, LedgerEvent, next};
@@ -10,147 +10,147 @@ use picket_core::ports::PortError;
 use picket_core::severity::Severity;
 use proptest::prelude::*;
 
-fn looks(entry: &LedgerEntry) -> bool {
+fn is_paging(entry: &LedgerEntry) -> bool {
     entry.paging && (!entry.state.is_terminal() || entry.state == S::Settled)
 }
 
 /// Records all messages that are due, and returns them.
-fn tell(seen: &mut Seen, entry: &LedgerEntry) -> Vec<(Channel, Say)> {
-    let mut told = Vec::new();
-    while let Some(out) = decide(seen, entry, START).into_iter().next() {
-        seen.note(&out, looks(entry), None);
-        told.push((out.channel, out.say));
-        assert!(told.len() < 20, "it never ends: {told:?}");
+fn send_due(sent_log: &mut SentLog, entry: &LedgerEntry) -> Vec<(Channel, MessageKind)> {
+    let mut sent = Vec::new();
+    while let Some(out) = decide(sent_log, entry, START).into_iter().next() {
+        sent_log.record(&out, is_paging(entry), None);
+        sent.push((out.channel, out.kind));
+        assert!(sent.len() < 20, "it never ends: {sent:?}");
     }
-    told
+    sent
 }
 
-fn on(told: &[(Channel, Say)], channel: Channel) -> Vec<Say> {
-    told.iter().filter(|(c, _)| *c == channel).map(|(_, say)| *say).collect()
+fn on(sent: &[(Channel, MessageKind)], channel: Channel) -> Vec<MessageKind> {
+    sent.iter().filter(|(c, _)| *c == channel).map(|(_, kind)| *kind).collect()
 }
 
 /// Returns the messages on a channel for each state, starting with the question.
-fn story(channel: Channel, first: LedgerEntry, way: &[S]) -> Vec<Vec<Say>> {
-    let mut seen = Seen::default();
+fn messages_per_state(channel: Channel, first: LedgerEntry, states: &[S]) -> Vec<Vec<MessageKind>> {
+    let mut sent_log = SentLog::default();
     let mut entry = first;
-    let mut all = vec![on(&tell(&mut seen, &entry), channel)];
-    for to in way {
+    let mut all = vec![on(&send_due(&mut sent_log, &entry), channel)];
+    for to in states {
         entry = moved(entry, *to);
-        all.push(on(&tell(&mut seen, &entry), channel));
-        assert!(tell(&mut seen, &entry).is_empty(), "the same again is told again");
+        all.push(on(&send_due(&mut sent_log, &entry), channel));
+        assert!(send_due(&mut sent_log, &entry).is_empty(), "a message was repeated");
     }
     all
 }
 
 #[test]
-fn a_question_is_put_answered_and_ended_in_chats() {
+fn chats_follow_approval_lifecycle() {
     for channel in [Channel::Slack, Channel::Teams] {
-        let told = story(channel, asking("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]);
-        assert_eq!(told, [vec![Say::Ask], vec![Say::Answered], vec![], vec![], vec![], vec![Say::Over]]);
-        assert_eq!(story(channel, asking("a"), &[S::Denied]), [vec![Say::Ask], vec![Say::Over]]);
-        assert_eq!(story(channel, asking("a"), &[S::Expired]), [vec![Say::Ask], vec![Say::Over]]);
+        let sent = messages_per_state(channel, awaiting_approval("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]);
+        assert_eq!(sent, [vec![MessageKind::Ask], vec![MessageKind::Answered], vec![], vec![], vec![], vec![MessageKind::Over]]);
+        assert_eq!(messages_per_state(channel, awaiting_approval("a"), &[S::Denied]), [vec![MessageKind::Ask], vec![MessageKind::Over]]);
+        assert_eq!(messages_per_state(channel, awaiting_approval("a"), &[S::Expired]), [vec![MessageKind::Ask], vec![MessageKind::Over]]);
     }
 }
 
 #[test]
-fn a_question_that_comes_again_is_put_again() {
-    let told = story(Channel::Slack, asking("a"), &[S::Approved, S::Queued, S::AwaitingApproval, S::Cancelled]);
-    assert_eq!(told, [vec![Say::Ask], vec![Say::Answered], vec![], vec![Say::Ask], vec![Say::Over]]);
+fn asks_again_for_second_approval() {
+    let sent = messages_per_state(Channel::Slack, awaiting_approval("a"), &[S::Approved, S::Queued, S::AwaitingApproval, S::Cancelled]);
+    assert_eq!(sent, [vec![MessageKind::Ask], vec![MessageKind::Answered], vec![], vec![MessageKind::Ask], vec![MessageKind::Over]]);
     // The same, if the answer in between was missed.
-    let mut seen = Seen::default();
-    tell(&mut seen, &asking("a"));
-    let again = through(asking("a"), &[S::Approved, S::Queued, S::AwaitingApproval]);
-    assert_eq!(on(&tell(&mut seen, &again), Channel::Slack), [Say::AskedAgain, Say::Ask]);
+    let mut sent_log = SentLog::default();
+    send_due(&mut sent_log, &awaiting_approval("a"));
+    let again = through(awaiting_approval("a"), &[S::Approved, S::Queued, S::AwaitingApproval]);
+    assert_eq!(on(&send_due(&mut sent_log, &again), Channel::Slack), [MessageKind::AskedAgain, MessageKind::Ask]);
 }
 
 #[test]
-fn what_goes_wrong_pages_each_time() {
-    let way = [S::Approved, S::Permitted, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Settled];
-    let told = story(Channel::Slack, mild(asking("a")), &way);
-    assert_eq!(told[4..], [vec![Say::Page], vec![Say::Answered], vec![Say::Page], vec![Say::Over]]);
+fn pages_on_each_failure() {
+    let states = [S::Approved, S::Permitted, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Settled];
+    let sent = messages_per_state(Channel::Slack, low_severity(awaiting_approval("a")), &states);
+    assert_eq!(sent[4..], [vec![MessageKind::Page], vec![MessageKind::Answered], vec![MessageKind::Page], vec![MessageKind::Over]]);
     // The buttons of a question are removed even if its answer was missed.
-    let mut seen = Seen::default();
-    tell(&mut seen, &mild(asking("a")));
-    let lost = through(mild(asking("a")), &way[..4]);
-    assert_eq!(on(&tell(&mut seen, &lost), Channel::Slack), [Say::Answered, Say::Page]);
+    let mut sent_log = SentLog::default();
+    send_due(&mut sent_log, &low_severity(awaiting_approval("a")));
+    let lost = through(low_severity(awaiting_approval("a")), &states[..4]);
+    assert_eq!(on(&send_due(&mut sent_log, &lost), Channel::Slack), [MessageKind::Answered, MessageKind::Page]);
 }
 
 #[test]
-fn nobody_hears_of_what_asks_nothing() {
-    let quiet = mild(moved(asking("a"), S::Permitted));
-    assert_eq!(tell(&mut Seen::default(), &quiet), []);
+fn sends_nothing_if_no_person_is_needed() {
+    let quiet = low_severity(moved(awaiting_approval("a"), S::Permitted));
+    assert_eq!(send_due(&mut SentLog::default(), &quiet), []);
     for state in S::ALL.into_iter().filter(|s| s.is_terminal()) {
-        assert_eq!(tell(&mut Seen::default(), &moved(asking("a"), state)), [], "{state:?}");
+        assert_eq!(send_due(&mut SentLog::default(), &moved(awaiting_approval("a"), state)), [], "{state:?}");
     }
     // A question is not asked after its deadline.
-    let late = decide(&Seen::default(), &mild(asking("a")), START.plus_ms(ANSWER_MS));
+    let late = decide(&SentLog::default(), &low_severity(awaiting_approval("a")), START.plus_ms(ANSWER_MS));
     assert_eq!(late, []);
 }
 
 #[test]
-fn harm_that_is_found_after_a_good_grade_pages_until_a_person_has_seen_to_it() {
-    let settled = mild(through(asking("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]));
+fn late_regression_pages_until_resolved() {
+    let settled = low_severity(through(awaiting_approval("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]));
     let harmful = LedgerEntry { paging: true, ..settled.clone() };
-    let mut seen = Seen::default();
-    assert_eq!(tell(&mut seen, &settled), []);
-    assert_eq!(tell(&mut seen, &harmful), [(Channel::Slack, Say::Page), (Channel::Teams, Say::Page), (Channel::PagerDuty, Say::Raise)]);
-    assert_eq!(tell(&mut seen, &harmful), [], "once is enough");
-    assert_eq!(tell(&mut seen, &settled), [(Channel::Slack, Say::Over), (Channel::Teams, Say::Over), (Channel::PagerDuty, Say::Resolve)]);
+    let mut sent_log = SentLog::default();
+    assert_eq!(send_due(&mut sent_log, &settled), []);
+    assert_eq!(send_due(&mut sent_log, &harmful), [(Channel::Slack, MessageKind::Page), (Channel::Teams, MessageKind::Page), (Channel::PagerDuty, MessageKind::Raise)]);
+    assert_eq!(send_due(&mut sent_log, &harmful), [], "once is enough");
+    assert_eq!(send_due(&mut sent_log, &settled), [(Channel::Slack, MessageKind::Over), (Channel::Teams, MessageKind::Over), (Channel::PagerDuty, MessageKind::Resolve)]);
 }
 
 #[test]
-fn grave_acts_and_what_went_wrong_open_one_alert() {
-    let told = story(Channel::PagerDuty, asking("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]);
-    assert_eq!(told, [vec![Say::Raise], vec![], vec![], vec![], vec![], vec![Say::Resolve]]);
-    let told = story(
+fn severe_or_failed_action_opens_one_alert() {
+    let sent = messages_per_state(Channel::PagerDuty, awaiting_approval("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]);
+    assert_eq!(sent, [vec![MessageKind::Raise], vec![], vec![], vec![], vec![], vec![MessageKind::Resolve]]);
+    let sent = messages_per_state(
         Channel::PagerDuty,
-        mild(asking("a")),
+        low_severity(awaiting_approval("a")),
         &[S::Approved, S::Permitted, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Failed],
     );
-    assert_eq!(told[..4], [vec![], vec![], vec![], vec![]]);
-    assert_eq!(told[4..], [vec![Say::Raise], vec![Say::Resolve], vec![Say::Raise], vec![Say::Resolve]]);
+    assert_eq!(sent[..4], [vec![], vec![], vec![], vec![]]);
+    assert_eq!(sent[4..], [vec![MessageKind::Raise], vec![MessageKind::Resolve], vec![MessageKind::Raise], vec![MessageKind::Resolve]]);
     // If an action of high severity goes wrong, its open alert is updated.
-    let told = story(Channel::PagerDuty, asking("a"), &[S::Approved, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Settled]);
-    assert_eq!(told[2..], [vec![], vec![Say::Raise], vec![], vec![Say::Raise], vec![Say::Resolve]]);
+    let sent = messages_per_state(Channel::PagerDuty, awaiting_approval("a"), &[S::Approved, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Settled]);
+    assert_eq!(sent[2..], [vec![], vec![MessageKind::Raise], vec![], vec![MessageKind::Raise], vec![MessageKind::Resolve]]);
 }
 
 #[test]
-fn every_severity_is_weighed_and_an_undo_is_part_of_its_parents_alert() {
+fn alerts_by_severity_but_not_for_undo() {
     for (severity, expected) in [(Severity::One, 1), (Severity::Two, 1), (Severity::Three, 0), (Severity::Four, 0)] {
-        let entry = LedgerEntry { severity, ..asking("a") };
-        assert_eq!(on(&tell(&mut Seen::default(), &entry), Channel::PagerDuty).len(), expected, "{severity}");
+        let entry = LedgerEntry { severity, ..awaiting_approval("a") };
+        assert_eq!(on(&send_due(&mut SentLog::default(), &entry), Channel::PagerDuty).len(), expected, "{severity}");
     }
-    let child = LedgerEntry { parent: Some("a".into()), ..moved(asking("b"), S::Permitted) };
-    assert_eq!(tell(&mut Seen::default(), &child), []);
+    let child = LedgerEntry { parent: Some("a".into()), ..moved(awaiting_approval("b"), S::Permitted) };
+    assert_eq!(send_due(&mut SentLog::default(), &child), []);
 }
 
 #[test]
-fn what_the_ledger_forgot_is_closed_everywhere() {
-    let mut seen = Seen::default();
-    tell(&mut seen, &asking("a"));
-    let says: Vec<_> = decide_gone(&seen, &"a".into()).into_iter().map(|out| (out.channel, out.say)).collect();
-    assert_eq!(says, [(Channel::Slack, Say::Gone), (Channel::Teams, Say::Gone), (Channel::PagerDuty, Say::Resolve)]);
-    for out in decide_gone(&seen, &"a".into()) {
-        seen.note(&out, false, None);
+fn closes_removed_entry_on_all_channels() {
+    let mut sent_log = SentLog::default();
+    send_due(&mut sent_log, &awaiting_approval("a"));
+    let says: Vec<_> = decide_gone(&sent_log, &"a".into()).into_iter().map(|out| (out.channel, out.kind)).collect();
+    assert_eq!(says, [(Channel::Slack, MessageKind::Gone), (Channel::Teams, MessageKind::Gone), (Channel::PagerDuty, MessageKind::Resolve)]);
+    for out in decide_gone(&sent_log, &"a".into()) {
+        sent_log.record(&out, false, None);
     }
-    assert_eq!((decide_gone(&seen, &"a".into()), seen.ids().count()), (vec![], 0));
+    assert_eq!((decide_gone(&sent_log, &"a".into()), sent_log.ids().count()), (vec![], 0));
 }
 
 #[test]
-fn what_was_told_outlives_the_process() {
+fn sent_messages_survive_restart() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("told.json");
     let store = Store::open(&path).unwrap();
-    let entry = asking("a");
-    for out in store.look(|seen| decide(seen, &entry, START)) {
-        store.note(&out, Some(&entry), None).unwrap();
+    let entry = awaiting_approval("a");
+    for out in store.read(|sent_log| decide(sent_log, &entry, START)) {
+        store.record(&out, Some(&entry), None).unwrap();
     }
     drop(store);
     let store = Store::open(&path).unwrap();
-    assert_eq!(store.look(|seen| decide(seen, &entry, START)), []);
+    assert_eq!(store.read(|sent_log| decide(sent_log, &entry, START)), []);
     // The record of a channel that is no longer configured is removed.
-    store.change(|seen| seen.keep(&[Channel::Teams])).unwrap();
-    let left: Vec<_> = store.look(|seen| decide_gone(seen, &"a".into())).into_iter().map(|out| out.channel).collect();
+    store.change(|sent_log| sent_log.retain_channels(&[Channel::Teams])).unwrap();
+    let left: Vec<_> = store.read(|sent_log| decide_gone(sent_log, &"a".into())).into_iter().map(|out| out.channel).collect();
     assert_eq!(left, [Channel::Teams]);
     std::fs::write(&path, b"{\"entries\":7}").unwrap();
     let Err(PortError::Damaged { why, .. }) = Store::open(&path) else { panic!("it must be refused") };
@@ -158,36 +158,36 @@ fn what_was_told_outlives_the_process() {
 }
 
 #[test]
-fn what_is_remembered_is_bounded_and_the_oldest_goes() {
-    let mut seen = Seen::default();
-    let out = |n: usize| Outgoing { channel: Channel::Slack, say: Say::Ask, entry: format!("act-{n}").into(), step: 1 };
-    let forgotten: Vec<_> = (0..=ENTRIES_MAX).filter_map(|n| seen.note(&out(n), false, None)).collect();
-    assert_eq!((forgotten, seen.ids().count()), (vec![EntryId::from("act-0")], ENTRIES_MAX));
+fn full_record_evicts_oldest() {
+    let mut sent_log = SentLog::default();
+    let out = |n: usize| Outgoing { channel: Channel::Slack, kind: MessageKind::Ask, entry: format!("act-{n}").into(), step: 1 };
+    let forgotten: Vec<_> = (0..=ENTRIES_MAX).filter_map(|n| sent_log.record(&out(n), false, None)).collect();
+    assert_eq!((forgotten, sent_log.ids().count()), (vec![EntryId::from("act-0")], ENTRIES_MAX));
 }
 
 proptest! {
     /// For any valid sequence of states, even if the bridge misses some of them: no message is sent twice, every question and page that
     /// the bridge sees is sent, and nothing stays open at the end.
     #[test]
-    fn any_way_is_told_and_closed(events in proptest::collection::vec(0usize..19, 0..40), missed in proptest::collection::vec(any::<bool>(), 40), severity in 1u8..=4) {
-        let mut entry = LedgerEntry { severity: Severity::try_from(severity).unwrap(), ..asking("a") };
-        let mut seen = Seen::default();
-        tell(&mut seen, &entry);
+    fn any_history_is_reported_and_closed(events in proptest::collection::vec(0usize..19, 0..40), missed in proptest::collection::vec(any::<bool>(), 40), severity in 1u8..=4) {
+        let mut entry = LedgerEntry { severity: Severity::try_from(severity).unwrap(), ..awaiting_approval("a") };
+        let mut sent_log = SentLog::default();
+        send_due(&mut sent_log, &entry);
         for (n, event) in events.into_iter().enumerate() {
             let Ok(to) = next(entry.state, LedgerEvent::ALL[event]) else { continue };
             entry = moved(entry, to);
             if missed[n] {
                 continue;
             }
-            let told = on(&tell(&mut seen, &entry), Channel::Slack);
-            prop_assert_eq!(told.contains(&Say::Ask), to == S::AwaitingApproval);
-            prop_assert_eq!(told.contains(&Say::Page), looks(&entry));
-            prop_assert!(tell(&mut seen, &entry).is_empty());
+            let sent = on(&send_due(&mut sent_log, &entry), Channel::Slack);
+            prop_assert_eq!(sent.contains(&MessageKind::Ask), to == S::AwaitingApproval);
+            prop_assert_eq!(sent.contains(&MessageKind::Page), is_paging(&entry));
+            prop_assert!(send_due(&mut sent_log, &entry).is_empty());
         }
         if !entry.state.is_terminal() {
             entry = moved(entry, S::Settled);
         }
-        tell(&mut seen, &entry);
-        prop_assert_eq!(seen.ids().count(), 0);
+        send_due(&mut sent_log, &entry);
+        prop_assert_eq!(sent_log.ids().count(), 0);
     }
 }

@@ -17,7 +17,7 @@ pub const START: Timestamp = Timestamp(1_760_000_000_000);
 pub const ANSWER_MS: i64 = 15 * 60_000;
 
 /// Creates an entry that waits for approval.
-pub fn asking(id: &str) -> LedgerEntry {
+pub fn awaiting_approval(id: &str) -> LedgerEntry {
     let action = Action { service: ServiceId::new("east", "shop", "cart"), remediation: Remediation::RolloutRestart };
     let work = Work::Do { action: action.clone() };
     LedgerEntry {
@@ -77,6 +77,6 @@ pub fn through(entry: LedgerEntry, states: &[EntryState]) -> LedgerEntry {
 }
 
 /// Lowers the severity, so that the entry alone opens no alert.
-pub fn mild(entry: LedgerEntry) -> LedgerEntry {
+pub fn low_severity(entry: LedgerEntry) -> LedgerEntry {
     LedgerEntry { severity: Severity::Three, ..entry }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 const GUIDE: &str = include_str!("../../../../docs/chatops.md");
 
 #[test]
-fn the_settings_in_the_guide_are_taken() {
+fn example_settings_are_valid() {
     let block = GUIDE.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
     let text = block.replace("${TEAMS_WORKFLOW_URL}", "https://prod-1.logic.example/workflows/w");
     let settings: ChatOpsSettings = serde_saphyr::from_str(&text).unwrap();
@@ -17,7 +17,7 @@ fn the_settings_in_the_guide_are_taken() {
 }
 
 #[test]
-fn the_answers_in_the_guide_to_alerts_are_taken() {
+fn example_answer_settings_are_valid() {
     let guide = include_str!("../../../../docs/alerts.md");
     let block = guide.split("```yaml\n").find(|block| block.starts_with("answers:")).and_then(|rest| rest.split("```").next()).unwrap();
     let text = format!("slack: {{ bot_token_file: /run/secrets/slack-bot-token, channel: C012AB3CD }}\n{block}");
@@ -27,7 +27,7 @@ fn the_answers_in_the_guide_to_alerts_are_taken() {
 }
 
 #[test]
-fn the_manifest_points_to_where_presses_are_taken() {
+fn manifest_names_interaction_route() {
     let manifest = GUIDE.split("```yaml\n").nth(2).and_then(|rest| rest.split("```").next()).unwrap();
     let manifest: serde_json::Value = serde_saphyr::from_str(manifest).unwrap();
     let url = manifest["settings"]["interactivity"]["request_url"].as_str().unwrap();

@@ -32,7 +32,7 @@ struct Inner {
     stop: StopView,
     answers: BTreeMap<RequestId, Answer>,
     commands: Vec<(String, RequestId, Command)>,
-    away: u32,
+    fail_next: u32,
     two_people: bool,
     whole_readings: u32,
 }
@@ -88,8 +88,8 @@ impl Ledger {
     }
 
     /// Makes the next commands fail as unavailable.
-    pub fn away(&self, commands: u32) {
-        self.lock().away = commands;
+    pub fn fail_next(&self, commands: u32) {
+        self.lock().fail_next = commands;
     }
 
     /// Requires the approval of two people from now on.
@@ -149,8 +149,8 @@ impl Coordinator for Ledger {
         {
             let mut inner = self.lock();
             inner.commands.push((self.who.clone(), request_id.clone(), command.clone()));
-            if inner.away > 0 {
-                inner.away -= 1;
+            if inner.fail_next > 0 {
+                inner.fail_next -= 1;
                 return Err(PortError::Unavailable { what: "the coordinator".into(), why: "no leader".into() });
             }
         }

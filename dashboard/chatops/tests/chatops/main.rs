@@ -9,7 +9,7 @@ mod entries;
 mod guide;
 mod ledger;
 mod message;
-mod outside;
+mod mock;
 mod parts;
 mod problems;
 mod queue;

@@ -1,11 +1,11 @@
 //! Tests that messages are valid and complete, and that telemetry cannot add markup to them.
 
-use super::entries::{ANSWER_MS, START, asking, mild, moved, through};
+use super::entries::{ANSWER_MS, START, awaiting_approval, low_severity, moved, through};
 use super::slack_shape::{all_text, check_blocks, check_body, value_of};
-use picket_chatops::bridge::decide::Say;
+use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::slack::button::{ButtonKey, Verb};
-use picket_chatops::slack::message::{Scene, message, whisper};
+use picket_chatops::slack::message::{MessageContext, message, ephemeral};
 use picket_chatops::summary::Summary;
 use picket_chatops::teams::card::card;
 use picket_core::action::{Action, Remediation};
@@ -19,22 +19,22 @@ use picket_core::time::Timestamp;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-const SAYS: [Say; 8] = [Say::Ask, Say::AskedAgain, Say::Answered, Say::Page, Say::Over, Say::Gone, Say::Raise, Say::Resolve];
+const KINDS: [MessageKind; 8] = [MessageKind::Ask, MessageKind::AskedAgain, MessageKind::Answered, MessageKind::Page, MessageKind::Over, MessageKind::Gone, MessageKind::Raise, MessageKind::Resolve];
 
 fn dashboard() -> Dashboard {
     Dashboard::new("https://picket.example").unwrap()
 }
 
-fn shown(say: Say, entry: &LedgerEntry) -> Value {
+fn shown(kind: MessageKind, entry: &LedgerEntry) -> Value {
     let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard());
-    let message = message(say, entry, Scene { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START });
+    let message = message(kind, entry, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START });
     message.to_post(Some("C1AB"))
 }
 
 #[test]
-fn a_question_says_all_that_a_person_needs() {
-    let entry = asking("act-7");
-    let body = shown(Say::Ask, &entry);
+fn question_contains_all_facts() {
+    let entry = awaiting_approval("act-7");
+    let body = shown(MessageKind::Ask, &entry);
     check_body(&body);
     let text = all_text(&body);
     for needed in [
@@ -49,7 +49,7 @@ fn a_question_says_all_that_a_person_needs() {
         &format!("Digest\n{}", &entry.digest.0[..12]),
         "Time left\n15 min 0 s",
         "<!date^1760000900^{time_secs}|",
-        "act-7, wished by sre, incident inc-3",
+        "act-7, proposed by sre, incident inc-3",
         "https://picket.example/#/entry/act-7",
     ] {
         assert!(text.contains(needed), "{needed} is missing in {text}");
@@ -57,37 +57,37 @@ fn a_question_says_all_that_a_person_needs() {
 }
 
 #[test]
-fn its_buttons_carry_the_question_sealed() {
-    let (entry, key) = (asking("act-7"), ButtonKey::new(&[7; 32]));
-    let body = shown(Say::Ask, &entry);
+fn buttons_carry_signed_question() {
+    let (entry, key) = (awaiting_approval("act-7"), ButtonKey::new(&[7; 32]));
+    let body = shown(MessageKind::Ask, &entry);
     for verb in [Verb::Approve, Verb::Deny] {
         let value = value_of(&body["blocks"], verb.action_id()).unwrap();
-        let question = key.open(verb, &value, START).unwrap();
+        let question = key.verify(verb, &value, START).unwrap();
         assert_eq!((question.entry, question.digest, question.stop_epoch), (entry.id.clone(), entry.digest.clone(), 4));
         assert_eq!(question.expires, START.plus_ms(ANSWER_MS));
     }
 }
 
 #[test]
-fn only_a_question_has_buttons_and_only_where_somebody_listens() {
-    for say in SAYS {
-        let has = value_of(&shown(say, &asking("act-7"))["blocks"], "picket_approve").is_some();
-        assert_eq!(has, say == Say::Ask, "{say:?}");
+fn buttons_require_question_and_listener() {
+    for kind in KINDS {
+        let has = value_of(&shown(kind, &awaiting_approval("act-7"))["blocks"], "picket_approve").is_some();
+        assert_eq!(has, kind == MessageKind::Ask, "{kind:?}");
     }
     let dashboard = dashboard();
-    let deaf = message(Say::Ask, &asking("act-7"), Scene { key: None, dashboard: &dashboard, stop_epoch: 4, now: START });
+    let deaf = message(MessageKind::Ask, &awaiting_approval("act-7"), MessageContext { key: None, dashboard: &dashboard, stop_epoch: 4, now: START });
     assert_eq!(value_of(&json!(deaf.blocks), "picket_approve"), None);
 }
 
 #[test]
-fn a_decision_says_who_and_when_and_an_end_says_how() {
-    let approved = LedgerEntry { approved_by: Some("human:kim".into()), ..moved(asking("act-7"), EntryState::Approved) };
-    let text = all_text(&shown(Say::Answered, &approved));
+fn shows_approver_and_outcome() {
+    let approved = LedgerEntry { approved_by: Some("human:kim".into()), ..moved(awaiting_approval("act-7"), EntryState::Approved) };
+    let text = all_text(&shown(MessageKind::Answered, &approved));
     assert!(text.contains("Approved: restart") && text.contains("human:kim") && text.contains("08:53:21 UTC"), "{text}");
 
     let why = Violation::new(LimitRule::DeniedByHuman, None, "human:lee: not today");
-    let denied = LedgerEntry { violations: vec![why], ..moved(asking("act-7"), EntryState::Denied) };
-    let text = all_text(&shown(Say::Over, &denied));
+    let denied = LedgerEntry { violations: vec![why], ..moved(awaiting_approval("act-7"), EntryState::Denied) };
+    let text = all_text(&shown(MessageKind::Over, &denied));
     assert!(text.contains("Denied: restart") && text.contains("Denied by\nhuman:lee: not today"), "{text}");
 
     let outcome = Some(Outcome::Recovered { why: "p95 190 ms, was 900 ms".into() });
@@ -95,21 +95,21 @@ fn a_decision_says_who_and_when_and_an_end_says_how() {
         outcome,
         ..through(approved, &[EntryState::Permitted, EntryState::Claimed, EntryState::Observing, EntryState::Settled])
     };
-    let text = all_text(&shown(Say::Over, &settled));
+    let text = all_text(&shown(MessageKind::Over, &settled));
     assert!(text.contains("Fixed: restart") && text.contains("recovered: p95 190 ms, was 900 ms") && text.contains("human:kim"), "{text}");
 
-    let in_vain = LedgerEntry { outcome: Some(Outcome::NoEffect { why: "p95 is still 900 ms".into() }), ..settled };
-    let text = all_text(&shown(Say::Over, &in_vain));
+    let no_effect = LedgerEntry { outcome: Some(Outcome::NoEffect { why: "p95 is still 900 ms".into() }), ..settled };
+    let text = all_text(&shown(MessageKind::Over, &no_effect));
     assert!(text.contains("No effect: restart") && text.contains("p95 is still 900 ms"), "{text}");
 }
 
 #[test]
-fn a_page_says_what_is_known() {
+fn page_includes_report() {
     let report = Some(Report::CannotTell { why: "the version before is gone".into(), landed: None, fenced: true });
     let lost =
-        LedgerEntry { report, ..through(mild(asking("act-7")), &[EntryState::Approved, EntryState::Claimed, EntryState::Indeterminate]) };
-    let text = all_text(&shown(Say::Page, &lost));
-    assert!(text.contains("Not knowable, please resolve: restart") && text.contains("cannot tell: the version before is gone"), "{text}");
+        LedgerEntry { report, ..through(low_severity(awaiting_approval("act-7")), &[EntryState::Approved, EntryState::Claimed, EntryState::Indeterminate]) };
+    let text = all_text(&shown(MessageKind::Page, &lost));
+    assert!(text.contains("Outcome unknown, please resolve: restart") && text.contains("outcome unknown: the version before is gone"), "{text}");
 }
 
 /// Creates an entry with hostile text in every field from outside.
@@ -119,7 +119,7 @@ fn hostile(text: &str) -> LedgerEntry {
         remediation: Remediation::ExpandVolume { claim: text.to_owned(), size_bytes: u64::MAX },
     };
     let work = Work::Do { action: action.clone() };
-    let mut entry = asking("act-7");
+    let mut entry = awaiting_approval("act-7");
     entry.digest = work.digest();
     entry.work = work;
     entry.proposal.action = action;
@@ -144,15 +144,15 @@ const HOSTILE: [&str; 7] = [
 ];
 
 #[test]
-fn telemetry_makes_no_mention_no_link_and_no_markup() {
+fn telemetry_cannot_inject_markup() {
     for text in HOSTILE {
         let long = text.repeat(400);
         for text in [text, &long] {
             for state in EntryState::ALL {
                 let entry = moved(hostile(text), state);
-                for say in SAYS {
+                for kind in KINDS {
                     // These checks cover every text: control sequences, addresses and length.
-                    check_body(&shown(say, &entry));
+                    check_body(&shown(kind, &entry));
                 }
             }
         }
@@ -160,17 +160,17 @@ fn telemetry_makes_no_mention_no_link_and_no_markup() {
 }
 
 #[test]
-fn a_whisper_is_inert_too() {
+fn ephemeral_message_is_escaped() {
     for text in HOSTILE {
-        let body = whisper(text);
+        let body = ephemeral(text);
         check_blocks(&body["blocks"]);
         assert_eq!((&body["response_type"], &body["replace_original"]), (&json!("ephemeral"), &json!(false)));
     }
 }
 
 #[test]
-fn an_id_that_is_too_long_for_a_button_leaves_the_link() {
-    let body = shown(Say::Ask, &asking(&"a".repeat(2500)));
+fn omits_buttons_for_overlong_id() {
+    let body = shown(MessageKind::Ask, &awaiting_approval(&"a".repeat(2500)));
     // The link is also too long for Slack, but real ids are short. The test only ensures that no
     // button value is truncated.
     assert_eq!(value_of(&body["blocks"], "picket_approve"), None);
@@ -206,9 +206,9 @@ pub fn check_card(body: &Value) {
 }
 
 #[test]
-fn a_card_has_facts_and_one_button_that_leads_to_the_dashboard() {
-    let entry = asking("act-7");
-    let body = card(&Summary::of(Say::Ask, &entry, START), &entry.id, &dashboard());
+fn card_has_facts_and_dashboard_link() {
+    let entry = awaiting_approval("act-7");
+    let body = card(&Summary::of(MessageKind::Ask, &entry, START), &entry.id, &dashboard());
     check_card(&body);
     let card = &body["attachments"][0]["content"];
     let facts = card["body"].as_array().unwrap().iter().find(|e| e["type"] == "FactSet").unwrap();
@@ -218,13 +218,13 @@ fn a_card_has_facts_and_one_button_that_leads_to_the_dashboard() {
 }
 
 #[test]
-fn a_card_is_inert_whatever_telemetry_says() {
+fn card_escapes_telemetry() {
     for text in HOSTILE {
         let long = text.repeat(400);
         for text in [text, &long] {
-            for say in SAYS {
+            for kind in KINDS {
                 let entry = hostile(text);
-                check_card(&card(&Summary::of(say, &entry, START), &entry.id, &dashboard()));
+                check_card(&card(&Summary::of(kind, &entry, START), &entry.id, &dashboard()));
             }
         }
     }
@@ -237,14 +237,14 @@ proptest! {
         let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard());
         let mut entry = hostile(&text);
         entry.deadline = Some(Timestamp(deadline));
-        for say in SAYS {
-            let message = message(say, &entry, Scene { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: Timestamp(now) });
+        for kind in KINDS {
+            let message = message(kind, &entry, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: Timestamp(now) });
             // Times that Slack cannot format are shown as plain text, which the check does not
             // accept, so they are skipped.
             if (1000..4_000_000_000_000).contains(&deadline) {
                 check_body(&message.to_post(None));
             }
-            check_card(&card(&Summary::of(say, &entry, Timestamp(now)), &entry.id, &dashboard));
+            check_card(&card(&Summary::of(kind, &entry, Timestamp(now)), &entry.id, &dashboard));
         }
     }
 }

@@ -4,11 +4,11 @@
 use super::bridge::settings;
 use super::entries::START;
 use super::ledger::Ledger;
-use super::outside::{Outside, eventually};
+use super::mock::{MockServer, eventually};
 use super::slack_shape::{all_text, check_body};
 use picket_chatops::approver::PerPerson;
 use picket_chatops::bridge::decide::Channel;
-use picket_chatops::bridge::seen::{EntrySeen, Store};
+use picket_chatops::bridge::sent_log::{EntryMessages, Store};
 use picket_chatops::service::{ChatOps, Clocks};
 use picket_core::ids::AgentKind;
 use picket_core::parts::{Failure, Part, PartState, Standing};
@@ -26,9 +26,9 @@ fn sre(standing: Standing) -> PartState {
 
 /// Records the result of the last step.
 #[derive(Default)]
-struct Heard(Mutex<Option<Result<(), PortError>>>);
+struct LastOutcome(Mutex<Option<Result<(), PortError>>>);
 
-impl WorkReporter for Heard {
+impl WorkReporter for LastOutcome {
     fn stepped(&self, outcome: Result<(), &PortError>) {
         *self.0.lock().unwrap() = Some(outcome.map_err(Clone::clone));
     }
@@ -36,24 +36,24 @@ impl WorkReporter for Heard {
 
 struct Run {
     parts: Arc<Mutex<Vec<PartState>>>,
-    heard: Arc<Heard>,
+    last_outcome: Arc<LastOutcome>,
     end: oneshot::Sender<()>,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl Run {
-    async fn start(folder: &Path, outside: &Outside, standing: Standing) -> Self {
+    async fn start(folder: &Path, mock: &MockServer, standing: Standing) -> Self {
         let clock: picket_chatops::Clock = Arc::new(|| START);
         let ledger = Ledger::new();
         let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
         let clocks = Clocks { run: clock.clone(), wall: clock };
-        let (parts, heard) = (Arc::new(Mutex::new(vec![sre(standing)])), Arc::new(Heard::default()));
+        let (parts, last_outcome) = (Arc::new(Mutex::new(vec![sre(standing)])), Arc::new(LastOutcome::default()));
         let shown = parts.clone();
-        let chat = ChatOps::start(&settings(folder, outside), &folder.join("state"), approver, clocks).await.unwrap();
-        let chat = chat.telling_of(Arc::new(move || shown.lock().unwrap().clone()), Duration::ZERO).reporting(heard.clone());
+        let chat = ChatOps::start(&settings(folder, mock), &folder.join("state"), approver, clocks).await.unwrap();
+        let chat = chat.with_parts(Arc::new(move || shown.lock().unwrap().clone()), Duration::ZERO).reporting(last_outcome.clone());
         let (end, ended) = oneshot::channel::<()>();
         let task = tokio::spawn(async move { chat.run(ledger, async move { drop(ended.await) }).await.unwrap() });
-        Self { parts, heard, end, task }
+        Self { parts, last_outcome, end, task }
     }
 
     async fn stop(self) {
@@ -63,42 +63,42 @@ impl Run {
 }
 
 #[tokio::test]
-async fn a_silent_part_is_told_once_on_every_channel_and_taken_back() {
-    let (folder, outside) = (tempfile::tempdir().unwrap(), Outside::start().await);
-    let run = Run::start(folder.path(), &outside, Standing::Silent).await;
-    let told = outside.wait("/api/chat.postMessage", 1).await.remove(0);
-    check_body(&told.body);
-    let text = all_text(&told.body);
+async fn reports_silent_component_once_then_resolves() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let run = Run::start(folder.path(), &mock, Standing::Silent).await;
+    let sent = mock.wait("/api/chat.postMessage", 1).await.remove(0);
+    check_body(&sent.body);
+    let text = all_text(&sent.body);
     assert!(text.contains("SRE agent is silent") && text.contains("refuses the token"), "{text}");
-    outside.wait("/teams", 1).await;
-    assert_eq!(outside.wait("/pagerduty", 1).await[0].body["dedup_key"], "picket-part-agent-sre");
+    mock.wait("/teams", 1).await;
+    assert_eq!(mock.wait("/pagerduty", 1).await[0].body["dedup_key"], "picket-part-agent-sre");
     let noted = folder.path().join("state/told-of-parts.json");
     eventually("all is noted", || {
-        let is_told = |seen: &EntrySeen| seen.told(Channel::Slack).is_some() && seen.told(Channel::Teams).is_some() && seen.alarm.is_some();
-        Store::open(&noted).is_ok_and(|store| store.look(|seen| seen.of(&"part-agent-sre".into()).is_some_and(is_told)))
+        let is_notified = |sent_log: &EntryMessages| sent_log.last_message(Channel::Slack).is_some() && sent_log.last_message(Channel::Teams).is_some() && sent_log.alarm.is_some();
+        Store::open(&noted).is_ok_and(|store| store.read(|sent_log| sent_log.of(&"part-agent-sre".into()).is_some_and(is_notified)))
     })
     .await;
     run.stop().await;
 
     // A restarted service repeats nothing. Its first message says that the component works again.
-    let run = Run::start(folder.path(), &outside, Standing::Silent).await;
-    eventually("the chat follows the ledger", || matches!(*run.heard.0.lock().unwrap(), Some(Ok(())))).await;
+    let run = Run::start(folder.path(), &mock, Standing::Silent).await;
+    eventually("the chat follows the ledger", || matches!(*run.last_outcome.0.lock().unwrap(), Some(Ok(())))).await;
     *run.parts.lock().unwrap() = vec![sre(Standing::Working)];
-    assert!(all_text(&outside.wait("/api/chat.update", 1).await[0].body).contains("SRE agent works again"));
-    assert_eq!(outside.wait("/pagerduty", 2).await[1].body["event_action"], "resolve");
-    outside.wait("/teams", 2).await;
+    assert!(all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("SRE agent works again"));
+    assert_eq!(mock.wait("/pagerduty", 2).await[1].body["event_action"], "resolve");
+    mock.wait("/teams", 2).await;
     run.stop().await;
-    assert_eq!(outside.sent("/api/chat.postMessage").len(), 1);
+    assert_eq!(mock.sent("/api/chat.postMessage").len(), 1);
 }
 
 #[tokio::test]
-async fn a_channel_that_takes_nothing_is_reported_as_the_chats_own_failure() {
-    let (folder, outside) = (tempfile::tempdir().unwrap(), Outside::start().await);
-    outside.set_down("/teams", true);
-    let run = Run::start(folder.path(), &outside, Standing::Silent).await;
+async fn reports_channel_outage_as_own_failure() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    mock.set_down("/teams", true);
+    let run = Run::start(folder.path(), &mock, Standing::Silent).await;
     eventually(
         "the failure is reported",
-        || matches!(&*run.heard.0.lock().unwrap(), Some(Err(error)) if error.to_string().contains("Teams")),
+        || matches!(&*run.last_outcome.0.lock().unwrap(), Some(Err(error)) if error.to_string().contains("Teams")),
     )
     .await;
     run.stop().await;

@@ -3,7 +3,7 @@
 use super::bridge::settings;
 use super::entries::START;
 use super::ledger::Ledger;
-use super::outside::Outside;
+use super::mock::MockServer;
 use super::slack_shape::{all_text, check_body};
 use picket_chatops::approver::PerPerson;
 use picket_chatops::bridge::problems::Problem;
@@ -14,8 +14,8 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 
 #[tokio::test]
-async fn a_broken_workload_is_told_once_on_every_channel_and_taken_back() {
-    let (folder, outside) = (tempfile::tempdir().unwrap(), Outside::start().await);
+async fn reports_broken_workload_once_then_resolves() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
     let problem = Problem {
         workload: ServiceId::new("east", "shop", "cart"),
         incident: "api-7".into(),
@@ -31,24 +31,24 @@ async fn a_broken_workload_is_told_once_on_every_channel_and_taken_back() {
     let clocks = Clocks { run: clock.clone(), wall: clock };
     let problems = Arc::new(Mutex::new(vec![problem.clone()]));
     let shown = problems.clone();
-    let chat = ChatOps::start(&settings(folder.path(), &outside), &folder.path().join("state"), approver, clocks).await.unwrap();
-    let chat = chat.telling_of_problems(Arc::new(move || shown.lock().unwrap().clone()));
+    let chat = ChatOps::start(&settings(folder.path(), &mock), &folder.path().join("state"), approver, clocks).await.unwrap();
+    let chat = chat.with_problems(Arc::new(move || shown.lock().unwrap().clone()));
     let (end, ended) = oneshot::channel::<()>();
     let task = tokio::spawn(async move { chat.run(ledger, async move { drop(ended.await) }).await.unwrap() });
 
-    let told = outside.wait("/api/chat.postMessage", 1).await.remove(0);
-    check_body(&told.body);
-    let text = all_text(&told.body);
+    let sent = mock.wait("/api/chat.postMessage", 1).await.remove(0);
+    check_body(&sent.body);
+    let text = all_text(&sent.body);
     assert!(text.contains("Sev-1: east/shop/cart is broken") && text.contains("no such table"), "{text}");
-    let raised = outside.wait("/pagerduty", 1).await.remove(0).body;
+    let raised = mock.wait("/pagerduty", 1).await.remove(0).body;
     assert_eq!((&raised["dedup_key"], &raised["payload"]["severity"]), (&"picket-problem-east/shop/cart".into(), &"critical".into()));
-    outside.wait("/teams", 1).await;
+    mock.wait("/teams", 1).await;
 
     *problems.lock().unwrap() = vec![Problem { is_over: true, ..problem }];
-    assert!(all_text(&outside.wait("/api/chat.update", 1).await[0].body).contains("works again"));
-    assert_eq!(outside.wait("/pagerduty", 2).await[1].body["event_action"], "resolve");
-    outside.wait("/teams", 2).await;
+    assert!(all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("works again"));
+    assert_eq!(mock.wait("/pagerduty", 2).await[1].body["event_action"], "resolve");
+    mock.wait("/teams", 2).await;
     end.send(()).unwrap();
     task.await.unwrap();
-    assert_eq!(outside.sent("/api/chat.postMessage").len(), 1);
+    assert_eq!(mock.sent("/api/chat.postMessage").len(), 1);
 }

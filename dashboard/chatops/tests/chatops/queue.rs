@@ -1,10 +1,10 @@
 //! Tests the queue of a channel: it is bounded, keeps the newest state per entry,
 //! and drops questions last.
 
-use super::entries::{asking, mild, moved};
+use super::entries::{awaiting_approval, low_severity, moved};
 use picket_chatops::bridge::decide::Channel;
-use picket_chatops::bridge::lane::Lane;
-use picket_chatops::bridge::pending::{Item, Pending, Put, Subject};
+use picket_chatops::bridge::queue::ChannelQueue;
+use picket_chatops::bridge::pending::{Item, PendingItems, PutOutcome, Subject};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use tokio::time::Instant;
@@ -13,20 +13,20 @@ fn item(entry: LedgerEntry) -> Item {
     Item { subject: Subject::Entry(Box::new(entry)), stop_epoch: 0, due: None }
 }
 
-fn news(id: &str) -> Item {
-    item(moved(mild(asking(id)), EntryState::Settled))
+fn update(id: &str) -> Item {
+    item(moved(low_severity(awaiting_approval(id)), EntryState::Settled))
 }
 
 fn question(id: &str) -> Item {
-    item(asking(id))
+    item(awaiting_approval(id))
 }
 
 #[test]
-fn a_later_word_replaces_an_earlier_one_and_never_the_other_way_round() {
-    let mut pending = Pending::new(4);
-    assert_eq!(pending.put(question("a")), Put::In);
-    assert_eq!(pending.put(question("b")), Put::In);
-    pending.put(item(moved(asking("a"), EntryState::Approved)));
+fn keeps_newest_state() {
+    let mut pending = PendingItems::new(4);
+    assert_eq!(pending.put(question("a")), PutOutcome::Queued);
+    assert_eq!(pending.put(question("b")), PutOutcome::Queued);
+    pending.put(item(moved(awaiting_approval("a"), EntryState::Approved)));
     pending.put(question("a"));
     let first = pending.take(Instant::now()).unwrap();
     assert_eq!((first.subject.id().as_str(), first.subject.entry().unwrap().state), ("a", EntryState::Approved));
@@ -34,41 +34,41 @@ fn a_later_word_replaces_an_earlier_one_and_never_the_other_way_round() {
 }
 
 #[test]
-fn when_it_is_full_the_oldest_news_go_and_no_question() {
-    let mut pending = Pending::new(3);
-    for item in [question("q1"), news("n1"), news("n2")] {
-        assert_eq!(pending.put(item), Put::In);
+fn full_queue_drops_oldest_update() {
+    let mut pending = PendingItems::new(3);
+    for item in [question("q1"), update("n1"), update("n2")] {
+        assert_eq!(pending.put(item), PutOutcome::Queued);
     }
-    assert_eq!(pending.put(question("q2")), Put::Instead("n1".into()));
-    assert_eq!(pending.put(question("q3")), Put::Instead("n2".into()));
-    assert_eq!(pending.put(news("n3")), Put::Dropped);
-    assert_eq!(pending.put(question("q4")), Put::Full);
+    assert_eq!(pending.put(question("q2")), PutOutcome::Evicted("n1".into()));
+    assert_eq!(pending.put(question("q3")), PutOutcome::Evicted("n2".into()));
+    assert_eq!(pending.put(update("n3")), PutOutcome::Dropped);
+    assert_eq!(pending.put(question("q4")), PutOutcome::Full);
     let left: Vec<_> = std::iter::from_fn(|| pending.take(Instant::now())).map(|i| i.subject.id().to_string()).collect();
     assert_eq!(left, ["q1", "q2", "q3"]);
 }
 
 #[tokio::test]
-async fn what_found_no_room_makes_the_ledger_be_read_again_once_there_is_room() {
-    let lane = Lane::new(Channel::Slack, 2);
+async fn overflow_triggers_full_ledger_read() {
+    let queue = ChannelQueue::new(Channel::Slack, 2);
     for id in ["q1", "q2", "q3"] {
-        lane.put(question(id));
+        queue.put(question(id));
     }
-    assert!(!lane.wants_whole_ledger(), "there is no room yet");
-    let first = lane.take().await;
-    assert!(lane.has(first.subject.id()), "what is in hand counts as waiting");
-    lane.done(None);
-    assert!(!lane.has(first.subject.id()));
-    assert!(lane.wants_whole_ledger());
-    assert!(!lane.wants_whole_ledger(), "once");
+    assert!(!queue.take_resync_request(), "there is no room yet");
+    let first = queue.take().await;
+    assert!(queue.has(first.subject.id()), "an item in flight counts as queued");
+    queue.done(None);
+    assert!(!queue.has(first.subject.id()));
+    assert!(queue.take_resync_request());
+    assert!(!queue.take_resync_request(), "once");
 }
 
 #[tokio::test]
-async fn what_is_not_due_holds_up_nothing() {
-    let lane = Lane::new(Channel::Slack, 4);
+async fn delayed_item_does_not_block_queue() {
+    let queue = ChannelQueue::new(Channel::Slack, 4);
     let later = Instant::now() + std::time::Duration::from_secs(3600);
-    lane.put(Item { due: Some(later), ..question("later") });
-    lane.put(question("now"));
-    assert_eq!(lane.take().await.subject.id().as_str(), "now");
-    lane.done(None);
-    assert!(!lane.is_idle());
+    queue.put(Item { due: Some(later), ..question("later") });
+    queue.put(question("now"));
+    assert_eq!(queue.take().await.subject.id().as_str(), "now");
+    queue.done(None);
+    assert!(!queue.is_idle());
 }

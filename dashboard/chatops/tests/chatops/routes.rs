@@ -1,26 +1,26 @@
 //! Tests button presses over real HTTP: permissions, repeated presses, and the
 //! responses that people see.
 
-use super::entries::{ANSWER_MS, START, asking};
+use super::entries::{ANSWER_MS, START, awaiting_approval};
 use super::ledger::Ledger;
-use super::outside::{DEADLINE, Outside, Sent, quick_http};
+use super::mock::{DEADLINE, MockServer, RecordedRequest, quick_http};
 use super::slack_shape::{all_text, check_body, value_of};
 use picket_chatops::answers::silence::Silences;
 use picket_chatops::approver::PerPerson;
-use picket_chatops::bridge::board::Board;
-use picket_chatops::bridge::decide::Say;
+use picket_chatops::bridge::entry_cache::EntryCache;
+use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::people::{Directory, PersonName, Role, SlackUser};
 use picket_chatops::retry::Backoff;
 use picket_chatops::secret::Secret;
-use picket_chatops::slack::answered::Answered;
+use picket_chatops::slack::press_log::PressLog;
 use picket_chatops::slack::button::ButtonKey;
-use picket_chatops::slack::client::{SlackClient, Way};
-use picket_chatops::slack::interaction::Expected;
-use picket_chatops::slack::message::{Scene, message};
-use picket_chatops::slack::press::{Desk, Presses};
+use picket_chatops::slack::client::{SlackClient, Transport};
+use picket_chatops::slack::interaction::AllowedSource;
+use picket_chatops::slack::message::{MessageContext, message};
+use picket_chatops::slack::press::{PressHandler, PressLimiter};
 use picket_chatops::slack::response_url::ResponseOrigin;
-use picket_chatops::slack::routes::{Bounds, router};
+use picket_chatops::slack::routes::{RequestLimits, router};
 use picket_chatops::slack::signature::sign;
 use picket_core::action::Digest;
 use picket_core::coordination::{Command, LedgerEntry};
@@ -43,28 +43,28 @@ fn no_silences() -> Arc<Silences> {
 }
 
 /// A server for button presses with a scripted ledger and a mock of Slack.
-pub struct Stage {
+pub struct Fixture {
     pub ledger: Ledger,
-    pub slack: Outside,
+    pub slack: MockServer,
     pub entry: LedgerEntry,
     address: SocketAddr,
     now: Arc<AtomicI64>,
-    board: Arc<Board>,
+    entry_cache: Arc<EntryCache>,
     blocks: Value,
     http: reqwest::Client,
 }
 
-impl Stage {
+impl Fixture {
     async fn new() -> Self {
-        Self::with(Bounds::default(), 64, Duration::from_secs(20)).await
+        Self::with(RequestLimits::default(), 64, Duration::from_secs(20)).await
     }
 
-    async fn with(bounds: Bounds, presses: u32, approve_deadline: Duration) -> Self {
-        let (ledger, slack, entry) = (Ledger::new(), Outside::start().await, asking("act-7"));
+    async fn with(bounds: RequestLimits, presses: u32, approve_deadline: Duration) -> Self {
+        let (ledger, slack, entry) = (Ledger::new(), MockServer::start().await, awaiting_approval("act-7"));
         ledger.set_stop(false, 4);
         ledger.put(entry.clone());
-        let board = Arc::new(Board::default());
-        board.note(&entry);
+        let entry_cache = Arc::new(EntryCache::default());
+        entry_cache.record(&entry);
         let now = Arc::new(AtomicI64::new(START.0));
         let clock: picket_chatops::Clock = {
             let now = now.clone();
@@ -72,8 +72,8 @@ impl Stage {
         };
         let key = ButtonKey::new(&[9; 32]);
         let person = |id: &str, name: &str, role| (SlackUser::new(id).unwrap(), PersonName::new(name).unwrap(), role);
-        let client = SlackClient::new(quick_http(), Way::webhook(&Secret::new(slack.url("/hook"))).unwrap());
-        let desk = Desk {
+        let client = SlackClient::new(quick_http(), Transport::webhook(&Secret::new(slack.url("/hook"))).unwrap());
+        let handler = PressHandler {
             signing: Secret::new(SIGNING),
             key: key.clone(),
             directory: Directory::new([
@@ -84,8 +84,8 @@ impl Stage {
             ]),
             approver: PerPerson::new(["kim", "lee"].map(|name| (name.to_owned(), ledger.as_person(name)))),
             client: Arc::new(client),
-            board: board.clone(),
-            expected: Expected {
+            entry_cache: entry_cache.clone(),
+            expected: AllowedSource {
                 team: Some("T1AB".into()),
                 app: Some("A1AB".into()),
                 origin: ResponseOrigin::new(&slack.url("")).unwrap(),
@@ -95,18 +95,18 @@ impl Stage {
             wall: clock,
             approve_deadline,
             backoff: Backoff { base_ms: 5, cap_ms: 20, attempts: 3 },
-            answered: Answered::default().into(),
-            presses: Presses::new(presses),
+            answered: PressLog::default().into(),
+            presses: PressLimiter::new(presses),
             silences: no_silences(),
         };
         let dashboard = Dashboard::default();
-        let scene = Scene { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START };
-        let blocks = json!(message(Say::Ask, &entry, scene).blocks);
+        let context = MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START };
+        let blocks = json!(message(MessageKind::Ask, &entry, context).blocks);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let service = router(Arc::new(desk), bounds).into_make_service_with_connect_info::<SocketAddr>();
+        let service = router(Arc::new(handler), bounds).into_make_service_with_connect_info::<SocketAddr>();
         tokio::spawn(async move { axum::serve(listener, service).await.unwrap() });
-        Self { ledger, slack, entry, address, now, board, blocks, http: reqwest::Client::new() }
+        Self { ledger, slack, entry, address, now, entry_cache, blocks, http: reqwest::Client::new() }
     }
 
     fn value(&self, action: &str) -> String {
@@ -150,12 +150,12 @@ impl Stage {
     }
 
     /// Presses a button and waits for the response.
-    async fn press_and_hear(&self, user: &str, action: &str, ts: &str) -> Sent {
+    async fn press_and_wait(&self, user: &str, action: &str, ts: &str) -> RecordedRequest {
         assert_eq!(self.press(&self.payload(user, action, ts)).await, 200);
-        self.heard(ts).await
+        self.response(ts).await
     }
 
-    async fn heard(&self, ts: &str) -> Sent {
+    async fn response(&self, ts: &str) -> RecordedRequest {
         self.slack.wait(&format!("/respond/{ts}"), 1).await.remove(0)
     }
 }
@@ -164,20 +164,20 @@ fn form(payload: &Value) -> Vec<u8> {
     form_urlencoded::Serializer::new(String::new()).append_pair("payload", &payload.to_string()).finish().into_bytes()
 }
 
-fn is_whisper(sent: &Sent, needed: &str) {
+fn assert_ephemeral(sent: &RecordedRequest, needed: &str) {
     assert_eq!((&sent.body["response_type"], &sent.body["replace_original"]), (&json!("ephemeral"), &json!(false)), "{sent:?}");
     assert!(sent.body["text"].as_str().unwrap().contains(needed), "`{needed}` is not in {}", sent.body["text"]);
 }
 
 #[tokio::test]
-async fn a_yes_is_the_mapped_persons_and_the_buttons_go() {
-    let stage = Stage::new().await;
-    let sent = stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000100").await;
-    let commands = stage.ledger.commands();
+async fn approves_as_mapped_person_and_removes_buttons() {
+    let fixture = Fixture::new().await;
+    let sent = fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000100").await;
+    let commands = fixture.ledger.commands();
     let [(who, _, command)] = commands.as_slice() else { panic!("{commands:?}") };
-    let approve = Command::Approve { entry: "act-7".into(), digest: stage.entry.digest.clone(), stop_epoch: 4 };
+    let approve = Command::Approve { entry: "act-7".into(), digest: fixture.entry.digest.clone(), stop_epoch: 4 };
     assert_eq!((who.as_str(), command), ("kim", &approve));
-    assert_eq!(stage.ledger.entry("act-7").approved_by.as_deref(), Some("human:kim"));
+    assert_eq!(fixture.ledger.entry("act-7").approved_by.as_deref(), Some("human:kim"));
     assert_eq!(sent.body["replace_original"], true);
     check_body(&sent.body);
     assert_eq!(value_of(&sent.body["blocks"], "picket_approve"), None);
@@ -186,28 +186,28 @@ async fn a_yes_is_the_mapped_persons_and_the_buttons_go() {
 }
 
 #[tokio::test]
-async fn a_no_is_the_mapped_persons_too() {
-    let stage = Stage::new().await;
-    let sent = stage.press_and_hear("U2LEE", "picket_deny", "1760000000.000100").await;
-    assert_eq!(stage.ledger.entry("act-7").state, EntryState::Denied);
+async fn denies_as_mapped_person() {
+    let fixture = Fixture::new().await;
+    let sent = fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000100").await;
+    assert_eq!(fixture.ledger.entry("act-7").state, EntryState::Denied);
     assert!(
-        matches!(&stage.ledger.commands()[0], (who, _, Command::Deny { entry, why }) if who == "lee" && entry.as_str() == "act-7" && why.contains("Slack"))
+        matches!(&fixture.ledger.commands()[0], (who, _, Command::Deny { entry, why }) if who == "lee" && entry.as_str() == "act-7" && why.contains("Slack"))
     );
     assert!(all_text(&sent.body).contains("Denied by\nhuman:lee"), "{sent:?}");
 }
 
 #[tokio::test]
-async fn what_is_not_slacks_changes_nothing() {
-    let stage = Stage::new().await;
-    let body = form(&stage.payload("U1KIM", "picket_approve", "1760000000.000100"));
-    let (now, secret) = (stage.timestamp(), Secret::new(SIGNING));
+async fn rejects_invalid_signatures() {
+    let fixture = Fixture::new().await;
+    let body = form(&fixture.payload("U1KIM", "picket_approve", "1760000000.000100"));
+    let (now, secret) = (fixture.timestamp(), Secret::new(SIGNING));
     let good = sign(&secret, &now, &body);
     let forged = sign(&Secret::new("another secret"), &now, &body);
     let old = (START.0 / 1000 - 301).to_string();
     let replayed = sign(&secret, &old, &body);
     let ahead = (START.0 / 1000 + 301).to_string();
     let early = sign(&secret, &ahead, &body);
-    let changed = form(&stage.payload("U2LEE", "picket_approve", "1760000000.000100"));
+    let changed = form(&fixture.payload("U2LEE", "picket_approve", "1760000000.000100"));
     for (body, timestamp, signature) in [
         (body.clone(), now.as_str(), forged.as_str()),
         (body.clone(), &old, &replayed),
@@ -218,224 +218,224 @@ async fn what_is_not_slacks_changes_nothing() {
         (body.clone(), "now", &good),
         (Vec::new(), &now, &good),
     ] {
-        assert_eq!(stage.send(body, timestamp, signature).await, 401, "{timestamp} {signature}");
+        assert_eq!(fixture.send(body, timestamp, signature).await, 401, "{timestamp} {signature}");
     }
-    let bare = stage.http.post(format!("http://{}/slack/interactions", stage.address)).body(body).send().await.unwrap();
+    let bare = fixture.http.post(format!("http://{}/slack/interactions", fixture.address)).body(body).send().await.unwrap();
     assert_eq!(bare.status().as_u16(), 401);
-    assert!(stage.ledger.commands().is_empty() && stage.slack.sent("/respond").is_empty());
+    assert!(fixture.ledger.commands().is_empty() && fixture.slack.sent("/respond").is_empty());
 }
 
 #[tokio::test]
-async fn what_is_malformed_or_too_large_is_turned_away() {
-    let stage = Stage::new().await;
+async fn rejects_malformed_or_oversized_body() {
+    let fixture = Fixture::new().await;
     let send = async |body: Vec<u8>| {
-        let signature = sign(&Secret::new(SIGNING), &stage.timestamp(), &body);
-        stage.send(body, &stage.timestamp(), &signature).await
+        let signature = sign(&Secret::new(SIGNING), &fixture.timestamp(), &body);
+        fixture.send(body, &fixture.timestamp(), &signature).await
     };
     for body in [&b""[..], b"payload=%7Bnot json", b"payload={}", b"no payload"] {
         assert_eq!(send(body.to_vec()).await, 400);
     }
-    let mut elsewhere = stage.payload("U1KIM", "picket_approve", "1760000000.000100");
+    let mut elsewhere = fixture.payload("U1KIM", "picket_approve", "1760000000.000100");
     elsewhere["response_url"] = json!("https://evil.example/steal");
     assert_eq!(send(form(&elsewhere)).await, 400);
-    let mut foreign = stage.payload("U1KIM", "picket_approve", "1760000000.000100");
+    let mut foreign = fixture.payload("U1KIM", "picket_approve", "1760000000.000100");
     foreign["team"]["id"] = json!("T2AB");
     assert_eq!(send(form(&foreign)).await, 400);
     // The size is either declared in advance or discovered while reading.
-    assert_eq!(stage.raw("content-length: 300000\r\n\r\n", &[]).await, 413);
+    assert_eq!(fixture.raw("content-length: 300000\r\n\r\n", &[]).await, 413);
     let chunk = [b"40000\r\n".as_slice(), &vec![b'a'; 256 << 10], b"\r\n10\r\n0123456789abcdef\r\n"].concat();
-    assert_eq!(stage.raw("transfer-encoding: chunked\r\n\r\n", &chunk).await, 413);
-    assert!(stage.ledger.commands().is_empty());
+    assert_eq!(fixture.raw("transfer-encoding: chunked\r\n\r\n", &chunk).await, 413);
+    assert!(fixture.ledger.commands().is_empty());
 }
 
 #[tokio::test]
-async fn a_button_that_was_altered_does_nothing_though_slack_signs_it() {
-    let stage = Stage::new().await;
+async fn rejects_altered_button_in_signed_request() {
+    let fixture = Fixture::new().await;
     let other = Digest::of(b"another act").0;
     for (ts, from, to) in
-        [("1760000000.000101", stage.entry.digest.0.as_str(), other.as_str()), ("1760000000.000102", "\"stop\":4", "\"stop\":5")]
+        [("1760000000.000101", fixture.entry.digest.0.as_str(), other.as_str()), ("1760000000.000102", "\"stop\":4", "\"stop\":5")]
     {
-        let mut payload = stage.payload("U1KIM", "picket_approve", ts);
-        payload["actions"][0]["value"] = json!(stage.value("picket_approve").replace(from, to));
-        assert_eq!(stage.press(&payload).await, 200);
-        is_whisper(&stage.heard(ts).await, "was altered");
+        let mut payload = fixture.payload("U1KIM", "picket_approve", ts);
+        payload["actions"][0]["value"] = json!(fixture.value("picket_approve").replace(from, to));
+        assert_eq!(fixture.press(&payload).await, 200);
+        assert_ephemeral(&fixture.response(ts).await, "was altered");
     }
     // A "deny" value with the action id of "approve".
-    let mut payload = stage.payload("U1KIM", "picket_approve", "1760000000.000103");
-    payload["actions"][0]["value"] = json!(stage.value("picket_deny"));
-    assert_eq!(stage.press(&payload).await, 200);
-    is_whisper(&stage.heard("1760000000.000103").await, "was altered");
-    assert!(stage.ledger.commands().is_empty());
+    let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000103");
+    payload["actions"][0]["value"] = json!(fixture.value("picket_deny"));
+    assert_eq!(fixture.press(&payload).await, 200);
+    assert_ephemeral(&fixture.response("1760000000.000103").await, "was altered");
+    assert!(fixture.ledger.commands().is_empty());
 }
 
 #[tokio::test]
-async fn a_button_does_not_outlive_its_question() {
-    let stage = Stage::new().await;
-    stage.now.fetch_add(ANSWER_MS, Ordering::SeqCst);
-    let last = stage.press_and_hear("U1KIM", "picket_deny", "1760000000.000101").await;
+async fn rejects_expired_button() {
+    let fixture = Fixture::new().await;
+    fixture.now.fetch_add(ANSWER_MS, Ordering::SeqCst);
+    let last = fixture.press_and_wait("U1KIM", "picket_deny", "1760000000.000101").await;
     assert_eq!(last.body["replace_original"], true, "the last moment counts");
-    stage.now.fetch_add(1, Ordering::SeqCst);
-    let late = stage.press_and_hear("U2LEE", "picket_approve", "1760000000.000102").await;
-    is_whisper(&late, "the time to answer is over");
-    assert_eq!(stage.ledger.commands().len(), 1);
+    fixture.now.fetch_add(1, Ordering::SeqCst);
+    let late = fixture.press_and_wait("U2LEE", "picket_approve", "1760000000.000102").await;
+    assert_ephemeral(&late, "the request has expired");
+    assert_eq!(fixture.ledger.commands().len(), 1);
 }
 
 #[tokio::test]
-async fn who_is_not_an_approver_decides_nothing() {
-    let stage = Stage::new().await;
-    is_whisper(&stage.press_and_hear("U9NOBODY", "picket_approve", "1760000000.000101").await, "not mapped to a person");
-    is_whisper(&stage.press_and_hear("U3VIEW", "picket_approve", "1760000000.000102").await, "ann may look and not decide");
-    assert!(stage.ledger.commands().is_empty());
+async fn rejects_non_approvers() {
+    let fixture = Fixture::new().await;
+    assert_ephemeral(&fixture.press_and_wait("U9NOBODY", "picket_approve", "1760000000.000101").await, "not mapped to a person");
+    assert_ephemeral(&fixture.press_and_wait("U3VIEW", "picket_approve", "1760000000.000102").await, "ann cannot approve or deny");
+    assert!(fixture.ledger.commands().is_empty());
     // An approver without a certificate: the settings do not match the certificates.
-    is_whisper(&stage.press_and_hear("U4NOCERT", "picket_approve", "1760000000.000103").await, "no certificate for this person");
-    assert_eq!(stage.ledger.entry("act-7").state, EntryState::AwaitingApproval);
+    assert_ephemeral(&fixture.press_and_wait("U4NOCERT", "picket_approve", "1760000000.000103").await, "no certificate for this person");
+    assert_eq!(fixture.ledger.entry("act-7").state, EntryState::AwaitingApproval);
 }
 
 #[tokio::test]
-async fn a_second_press_is_told_who_was_first() {
-    let stage = Stage::new().await;
-    stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000101").await;
-    is_whisper(&stage.press_and_hear("U2LEE", "picket_deny", "1760000000.000102").await, "Already decided by kim: approved");
-    is_whisper(&stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000103").await, "Already decided by kim: approved");
-    assert_eq!(stage.ledger.commands().len(), 1);
-    assert_eq!(stage.ledger.entry("act-7").state, EntryState::Approved);
+async fn second_press_names_first_approver() {
+    let fixture = Fixture::new().await;
+    fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await;
+    assert_ephemeral(&fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000102").await, "Already decided by kim: approved");
+    assert_ephemeral(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000103").await, "Already decided by kim: approved");
+    assert_eq!(fixture.ledger.commands().len(), 1);
+    assert_eq!(fixture.ledger.entry("act-7").state, EntryState::Approved);
 }
 
 #[tokio::test]
-async fn where_two_people_must_agree_the_buttons_stay_for_the_second() {
-    let stage = Stage::new().await;
-    stage.ledger.ask_two_people();
-    is_whisper(&stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000101").await, "A second person must say yes too");
-    assert_eq!(stage.ledger.entry("act-7").state, EntryState::AwaitingApproval);
-    stage.press_and_hear("U2LEE", "picket_approve", "1760000000.000102").await;
-    let entry = stage.ledger.entry("act-7");
+async fn keeps_buttons_for_second_approver() {
+    let fixture = Fixture::new().await;
+    fixture.ledger.ask_two_people();
+    assert_ephemeral(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await, "One more approval is needed");
+    assert_eq!(fixture.ledger.entry("act-7").state, EntryState::AwaitingApproval);
+    fixture.press_and_wait("U2LEE", "picket_approve", "1760000000.000102").await;
+    let entry = fixture.ledger.entry("act-7");
     assert_eq!((entry.state, entry.first_approved_by.as_deref()), (EntryState::Approved, Some("human:kim")));
     assert_eq!(entry.approved_by.as_deref(), Some("human:lee"));
 }
 
 #[tokio::test]
-async fn a_delivery_that_comes_again_counts_once() {
-    let stage = Stage::new().await;
-    let payload = stage.payload("U1KIM", "picket_approve", "1760000000.000101");
-    stage.ledger.hold(true);
+async fn deduplicates_deliveries() {
+    let fixture = Fixture::new().await;
+    let payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
+    fixture.ledger.hold(true);
     for _ in 0..3 {
-        assert_eq!(stage.press(&payload).await, 200);
+        assert_eq!(fixture.press(&payload).await, 200);
     }
-    stage.ledger.hold(false);
-    stage.heard("1760000000.000101").await;
+    fixture.ledger.hold(false);
+    fixture.response("1760000000.000101").await;
     // After another press has been handled, the repeated deliveries must have been handled too.
-    stage.press_and_hear("U2LEE", "picket_approve", "1760000000.000102").await;
-    assert_eq!(stage.ledger.commands().len(), 1);
-    assert_eq!(stage.slack.sent("/respond/1760000000.000101").len(), 1);
+    fixture.press_and_wait("U2LEE", "picket_approve", "1760000000.000102").await;
+    assert_eq!(fixture.ledger.commands().len(), 1);
+    assert_eq!(fixture.slack.sent("/respond/1760000000.000101").len(), 1);
 }
 
 #[tokio::test]
-async fn a_decision_made_elsewhere_is_told_by_name() {
-    let stage = Stage::new().await;
-    stage
+async fn names_person_who_decided_elsewhere() {
+    let fixture = Fixture::new().await;
+    fixture
         .ledger
-        .put(LedgerEntry { approved_by: Some("human:max".into()), ..super::entries::moved(stage.entry.clone(), EntryState::Approved) });
+        .put(LedgerEntry { approved_by: Some("human:max".into()), ..super::entries::moved(fixture.entry.clone(), EntryState::Approved) });
     // The bridge does not know the new state yet, so the response contains
     // the coordinator's message.
-    is_whisper(&stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000101").await, "act-7 is Approved, not AwaitingApproval");
-    stage.board.note(&stage.ledger.entry("act-7"));
-    is_whisper(&stage.press_and_hear("U2LEE", "picket_deny", "1760000000.000102").await, "Already decided by human:max: approved");
+    assert_ephemeral(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await, "act-7 is Approved, not AwaitingApproval");
+    fixture.entry_cache.record(&fixture.ledger.entry("act-7"));
+    assert_ephemeral(&fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000102").await, "Already decided by human:max: approved");
 }
 
 #[tokio::test]
 async fn slack_is_answered_before_a_slow_coordinator() {
-    let stage = Stage::new().await;
-    stage.ledger.hold(true);
+    let fixture = Fixture::new().await;
+    fixture.ledger.hold(true);
     // The response arrives while the coordinator is blocked, so it does not
     // depend on the coordinator.
-    assert_eq!(stage.press(&stage.payload("U1KIM", "picket_approve", "1760000000.000101")).await, 200);
-    assert!(stage.slack.sent("/respond").is_empty());
-    assert_eq!(stage.ledger.entry("act-7").state, EntryState::AwaitingApproval);
-    stage.ledger.hold(false);
-    assert!(all_text(&stage.heard("1760000000.000101").await.body).contains("Approved"));
+    assert_eq!(fixture.press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101")).await, 200);
+    assert!(fixture.slack.sent("/respond").is_empty());
+    assert_eq!(fixture.ledger.entry("act-7").state, EntryState::AwaitingApproval);
+    fixture.ledger.hold(false);
+    assert!(all_text(&fixture.response("1760000000.000101").await.body).contains("Approved"));
 }
 
 #[tokio::test]
-async fn a_coordinator_that_never_answers_is_given_up_and_said_so() {
-    let stage = Stage::with(Bounds::default(), 64, Duration::from_millis(20)).await;
-    stage.ledger.hold(true);
-    let sent = stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000101").await;
-    is_whisper(&sent, "Whether it was done is not known");
-    let ids: std::collections::BTreeSet<_> = stage.ledger.commands().into_iter().map(|(_, id, _)| id).collect();
-    assert_eq!((stage.ledger.commands().len(), ids.len()), (3, 1), "three tries under one request id");
+async fn reports_coordinator_timeout() {
+    let fixture = Fixture::with(RequestLimits::default(), 64, Duration::from_millis(20)).await;
+    fixture.ledger.hold(true);
+    let sent = fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await;
+    assert_ephemeral(&sent, "The outcome is unknown");
+    let ids: std::collections::BTreeSet<_> = fixture.ledger.commands().into_iter().map(|(_, id, _)| id).collect();
+    assert_eq!((fixture.ledger.commands().len(), ids.len()), (3, 1), "three tries under one request id");
     // The next press is accepted, because nothing was decided.
-    stage.ledger.hold(false);
-    assert!(all_text(&stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000102").await.body).contains("human:kim"));
+    fixture.ledger.hold(false);
+    assert!(all_text(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000102").await.body).contains("human:kim"));
 }
 
 #[tokio::test]
-async fn a_coordinator_that_is_away_for_a_moment_is_asked_again_under_the_same_id() {
-    let stage = Stage::new().await;
-    stage.ledger.away(2);
-    let sent = stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000101").await;
+async fn retries_with_same_request_id() {
+    let fixture = Fixture::new().await;
+    fixture.ledger.fail_next(2);
+    let sent = fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await;
     assert_eq!(sent.body["replace_original"], true);
-    let ids: std::collections::BTreeSet<_> = stage.ledger.commands().into_iter().map(|(_, id, _)| id).collect();
-    assert_eq!((stage.ledger.commands().len(), ids.len()), (3, 1));
+    let ids: std::collections::BTreeSet<_> = fixture.ledger.commands().into_iter().map(|(_, id, _)| id).collect();
+    assert_eq!((fixture.ledger.commands().len(), ids.len()), (3, 1));
 }
 
 #[tokio::test]
-async fn a_refusal_of_the_coordinator_is_told_with_its_reason() {
-    let stage = Stage::new().await;
-    stage.ledger.set_stop(false, 5);
-    is_whisper(&stage.press_and_hear("U1KIM", "picket_approve", "1760000000.000101").await, "The coordinator refused: the consent is void");
+async fn reports_reason_for_refusal() {
+    let fixture = Fixture::new().await;
+    fixture.ledger.set_stop(false, 5);
+    assert_ephemeral(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await, "The coordinator refused: the consent is void");
     // Nothing was decided, so a denial is still possible.
-    assert!(all_text(&stage.press_and_hear("U2LEE", "picket_deny", "1760000000.000102").await.body).contains("human:lee"));
+    assert!(all_text(&fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000102").await.body).contains("human:lee"));
 }
 
 #[tokio::test]
-async fn a_press_of_what_the_board_does_not_know_is_answered_all_the_same() {
-    let stage = Stage::new().await;
-    let unknown = LedgerEntry { id: EntryId::from("act-8"), ..stage.entry.clone() };
-    stage.ledger.put(unknown.clone());
+async fn handles_press_for_uncached_entry() {
+    let fixture = Fixture::new().await;
+    let unknown = LedgerEntry { id: EntryId::from("act-8"), ..fixture.entry.clone() };
+    fixture.ledger.put(unknown.clone());
     let (key, dashboard) = (ButtonKey::new(&[9; 32]), Dashboard::default());
-    let blocks = json!(message(Say::Ask, &unknown, Scene { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START }).blocks);
-    let mut payload = stage.payload("U1KIM", "picket_approve", "1760000000.000101");
+    let blocks = json!(message(MessageKind::Ask, &unknown, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START }).blocks);
+    let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
     payload["actions"][0]["value"] = json!(value_of(&blocks, "picket_approve").unwrap());
-    assert_eq!(stage.press(&payload).await, 200);
-    let sent = stage.heard("1760000000.000101").await;
+    assert_eq!(fixture.press(&payload).await, 200);
+    let sent = fixture.response("1760000000.000101").await;
     check_body(&sent.body);
     assert!(all_text(&sent.body).contains("Approved: act-8"), "{sent:?}");
 }
 
 #[tokio::test]
-async fn the_link_is_heard_and_health_is_told() {
-    let stage = Stage::new().await;
-    let mut payload = stage.payload("U3VIEW", "picket_approve", "1760000000.000101");
+async fn acknowledges_link_button_and_serves_health() {
+    let fixture = Fixture::new().await;
+    let mut payload = fixture.payload("U3VIEW", "picket_approve", "1760000000.000101");
     payload["actions"][0]["action_id"] = json!("picket_open");
-    assert_eq!(stage.press(&payload).await, 200);
-    let health = stage.http.get(format!("http://{}/healthz", stage.address)).send().await.unwrap();
+    assert_eq!(fixture.press(&payload).await, 200);
+    let health = fixture.http.get(format!("http://{}/healthz", fixture.address)).send().await.unwrap();
     assert_eq!((health.status().as_u16(), health.text().await.unwrap().as_str()), (200, "ok\n"));
-    let got = stage.http.get(format!("http://{}/slack/interactions", stage.address)).send().await.unwrap();
+    let got = fixture.http.get(format!("http://{}/slack/interactions", fixture.address)).send().await.unwrap();
     assert_eq!(got.status().as_u16(), 405);
-    assert!(stage.ledger.commands().is_empty());
+    assert!(fixture.ledger.commands().is_empty());
 }
 
 #[tokio::test]
-async fn too_much_at_once_is_turned_away() {
-    let bounds = Bounds { per_s: 0.001, burst: 2.0, ..Bounds::default() };
-    let stage = Stage::with(bounds, 64, DEADLINE).await;
+async fn rejects_requests_when_overloaded() {
+    let bounds = RequestLimits { per_s: 0.001, burst: 2.0, ..RequestLimits::default() };
+    let fixture = Fixture::with(bounds, 64, DEADLINE).await;
     let mut statuses = Vec::new();
     for _ in 0..3 {
-        statuses.push(stage.send(b"x".to_vec(), "1", "v0=").await);
+        statuses.push(fixture.send(b"x".to_vec(), "1", "v0=").await);
     }
     assert_eq!(statuses, [401, 401, 429]);
 
-    let stage = Stage::with(Bounds::default(), 1, DEADLINE).await;
-    stage.ledger.hold(true);
-    assert_eq!(stage.press(&stage.payload("U1KIM", "picket_approve", "1760000000.000101")).await, 200);
-    assert_eq!(stage.press(&stage.payload("U2LEE", "picket_deny", "1760000000.000102")).await, 503);
-    stage.ledger.hold(false);
-    stage.heard("1760000000.000101").await;
+    let fixture = Fixture::with(RequestLimits::default(), 1, DEADLINE).await;
+    fixture.ledger.hold(true);
+    assert_eq!(fixture.press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101")).await, 200);
+    assert_eq!(fixture.press(&fixture.payload("U2LEE", "picket_deny", "1760000000.000102")).await, 503);
+    fixture.ledger.hold(false);
+    fixture.response("1760000000.000101").await;
 }
 
 #[tokio::test]
-async fn a_body_that_never_ends_is_not_waited_for() {
-    let bounds = Bounds { body_deadline: Duration::from_millis(50), ..Bounds::default() };
-    let stage = Stage::with(bounds, 64, DEADLINE).await;
-    assert_eq!(stage.raw("content-length: 100\r\n\r\n", b"payl").await, 408);
+async fn times_out_incomplete_body() {
+    let bounds = RequestLimits { body_deadline: Duration::from_millis(50), ..RequestLimits::default() };
+    let fixture = Fixture::with(bounds, 64, DEADLINE).await;
+    assert_eq!(fixture.raw("content-length: 100\r\n\r\n", b"payl").await, 408);
 }

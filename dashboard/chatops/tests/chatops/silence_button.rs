@@ -3,7 +3,7 @@
 
 use super::answers::{Server, Topics, record, service_of};
 use super::ledger::Ledger;
-use super::outside::{DEADLINE, Outside, Sent};
+use super::mock::{DEADLINE, MockServer, RecordedRequest};
 use super::slack_shape::{all_text, check_body, value_of};
 use picket_chatops::answers::answerer::Pace;
 use picket_chatops::answers::settings::SilenceSettings;
@@ -11,7 +11,7 @@ use picket_chatops::approver::PerPerson;
 use picket_chatops::people::Role;
 use picket_chatops::retry::Backoff;
 use picket_chatops::secret::Secret;
-use picket_chatops::service::{Answering, ChatOps, Clocks};
+use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::signature::sign;
 use picket_chatops::wall_clock;
@@ -25,12 +25,12 @@ use std::time::Duration;
 const SIGNING: &str = "8f742231b10e8888abcd99yyyzzz85a5";
 
 /// Refuses all signatures, because this test confirms nothing on the command line.
-fn nobody(_: &[u8], _: &str) -> Result<Principal, String> {
+fn reject_signature(_: &[u8], _: &str) -> Result<Principal, String> {
     Err("unknown signer".to_owned())
 }
 
 /// Presses the button as Slack reports it, and returns what the person then sees.
-async fn press(address: SocketAddr, slack: &Outside, user: &str, value: &str, ts: &str) -> Sent {
+async fn press(address: SocketAddr, slack: &MockServer, user: &str, value: &str, ts: &str) -> RecordedRequest {
     let payload = json!({
         "type": "block_actions", "api_app_id": "A1AB", "trigger_id": "1.2.3", "team": { "id": "T1AB", "domain": "ops" },
         "user": { "id": user, "username": "someone", "team_id": "T1AB" }, "channel": { "id": "C1AB", "name": "ops" },
@@ -48,9 +48,9 @@ async fn press(address: SocketAddr, slack: &Outside, user: &str, value: &str, ts
 }
 
 #[tokio::test]
-async fn an_approver_silences_the_alerts_by_the_button_under_the_diagnosis() {
+async fn button_silences_alerts() {
     _ = rustls::crypto::ring::default_provider().install_default();
-    let (server, slack, bus, folder) = (Server::start().await, Outside::start().await, Topics::default(), tempfile::tempdir().unwrap());
+    let (server, slack, bus, folder) = (Server::start().await, MockServer::start().await, Topics::default(), tempfile::tempdir().unwrap());
     server.fire(&["cart-1", "search-1"]).await;
     let file = |name: &str, text: &str| {
         let path = folder.path().join(name);
@@ -73,11 +73,11 @@ async fn an_approver_silences_the_alerts_by_the_button_under_the_diagnosis() {
     let chat = ChatOps::start(&settings, &folder.path().join("state"), approver, clocks).await.unwrap();
     let address = chat.address().unwrap();
     let pace = Pace {
-        look: Duration::from_millis(10),
+        poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
         failures: Backoff { base_ms: 10, cap_ms: 50, attempts: 100 },
     };
-    let chat = chat.answering(Answering { bus: bus.clone(), service_of: Arc::new(service_of), signer_of: Arc::new(nobody), pace });
+    let chat = chat.answering(AnswerContext { bus: bus.clone(), service_of: Arc::new(service_of), signer_of: Arc::new(reject_signature), pace });
     let running = tokio::spawn(chat.run(ledger.clone(), std::future::pending()));
 
     bus.put("incident.inc-1", serde_json::to_vec(&record("bad_deployment")).unwrap()).await.unwrap();
@@ -87,7 +87,7 @@ async fn an_approver_silences_the_alerts_by_the_button_under_the_diagnosis() {
     let value = value_of(&question.body["blocks"], "picket_silence").unwrap();
 
     let refused = press(address, &slack, "U3VIEW", &value, "1760000000.000101").await;
-    assert!(all_text(&refused.body).contains("ann may look and not decide"), "{refused:?}");
+    assert!(all_text(&refused.body).contains("ann cannot approve or deny"), "{refused:?}");
     let forged = press(address, &slack, "U1KIM", &value.replace("inc-1", "inc-2"), "1760000000.000102").await;
     assert!(all_text(&forged.body).contains("was altered"), "{forged:?}");
     assert_eq!(server.get("/api/v2/silences").await.unwrap(), json!([]));

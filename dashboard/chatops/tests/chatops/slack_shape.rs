@@ -94,7 +94,7 @@ pub fn check_blocks(blocks: &Value) {
                 let mut ids: Vec<_> = elements.iter().map(|e| e["action_id"].as_str().unwrap()).collect();
                 ids.sort_unstable();
                 ids.dedup();
-                assert_eq!(ids.len(), elements.len(), "{at}: an action_id stands twice");
+                assert_eq!(ids.len(), elements.len(), "{at}: duplicate action_id");
             }
             other => panic!("{at}: {other}"),
         }

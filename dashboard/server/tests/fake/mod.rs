@@ -1,7 +1,7 @@
 //! An in-memory coordinator and bus with only the functions that the dashboard uses.
 #![allow(dead_code, reason = "each test uses a part")]
 
-pub mod story;
+pub mod samples;
 
 use picket_core::action::Digest;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView, StopView, WatchPage};
@@ -32,7 +32,7 @@ struct Inner {
     stop: StopView,
     phases: BTreeMap<AgentKind, PhaseState>,
     answered: BTreeMap<RequestId, Answer>,
-    heard: Vec<Command>,
+    commands: Vec<Command>,
     down: bool,
 }
 
@@ -63,7 +63,7 @@ impl FakeCoordinator {
         };
         let fresh = PhaseState { phase: Phase::Observe, because: "start".into(), since: now(), ..PhaseState::default() };
         let phases = BTreeMap::from([(AgentKind::Sre, earned), (AgentKind::FinOps, on_its_way), (AgentKind::SecOps, fresh)]);
-        let inner = Inner { entries: vec![], stop: StopView::default(), phases, answered: BTreeMap::new(), heard: vec![], down: false };
+        let inner = Inner { entries: vec![], stop: StopView::default(), phases, answered: BTreeMap::new(), commands: vec![], down: false };
         Arc::new(Self(Mutex::new(inner)))
     }
 
@@ -81,8 +81,8 @@ impl FakeCoordinator {
         entry.deadline = None;
     }
 
-    pub fn heard(&self) -> Vec<Command> {
-        self.0.lock().unwrap().heard.clone()
+    pub fn commands(&self) -> Vec<Command> {
+        self.0.lock().unwrap().commands.clone()
     }
 
     pub fn set_down(&self, down: bool) {
@@ -149,7 +149,7 @@ impl Coordinator for FakeCoordinator {
             return Ok(answer.clone());
         }
         let answer = inner.command(&command);
-        inner.heard.push(command);
+        inner.commands.push(command);
         inner.answered.insert(request_id, answer.clone());
         Ok(answer)
     }
@@ -174,7 +174,7 @@ impl Coordinator for FakeCoordinator {
             |state: &PhaseState| PhaseView { state: state.clone(), gate: gate(state, &GateRule::default()), judgements_due: vec![] };
         Ok(CoordinatorStatus {
             now: now(),
-            revision: inner.heard.len() as u64 + 411,
+            revision: inner.commands.len() as u64 + 411,
             leader: Some(2),
             restore_epoch: 1,
             demonstration: true,

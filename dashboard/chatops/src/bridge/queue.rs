@@ -1,9 +1,9 @@
 //! The queue of one channel. Each channel has its own queue and worker, so a slow one
 //! does not delay the others.
 
-use super::decide::{Channel, Say};
+use super::decide::{Channel, MessageKind};
 pub use super::pending::Subject;
-use super::pending::{Item, Pending, Put};
+use super::pending::{Item, PendingItems, PutOutcome};
 use crate::slack::client::PostRef;
 use picket_core::ids::EntryId;
 use picket_core::ports::{PortError, PortResult};
@@ -18,9 +18,9 @@ pub trait Deliver: Send + Sync + 'static {
     /// Sends a message. Returns a reference for later updates, if the channel supports them. `post`
     /// is the reference of the previous message about the same entry. `Ok` MUST mean that the
     /// channel has accepted the message, and `Refused` that it never will.
-    fn say(
+    fn send(
         &self,
-        say: Say,
+        kind: MessageKind,
         subject: &Subject,
         stop_epoch: u64,
         post: Option<&PostRef>,
@@ -28,34 +28,34 @@ pub trait Deliver: Send + Sync + 'static {
 }
 
 /// Maximum number of queued entries per channel.
-pub const LANE_MAX: usize = 1024;
+pub const QUEUE_MAX: usize = 1024;
 
 /// The queue between the bridge and a channel's worker.
 #[derive(Debug)]
-pub struct Lane {
+pub struct ChannelQueue {
     channel: Channel,
     max: usize,
     inner: Mutex<Inner>,
-    bell: Notify,
+    wakeup: Notify,
 }
 
 #[derive(Debug)]
 struct Inner {
-    pending: Pending,
+    pending: PendingItems,
     /// The entry that the worker is processing. Its messages may not be recorded yet.
-    in_hand: Option<EntryId>,
+    in_flight: Option<EntryId>,
     /// True if an item was dropped since the last reading of the whole ledger.
     overflowed: bool,
     /// Why the worker could not send its last item.
-    trouble: Option<PortError>,
+    last_error: Option<PortError>,
 }
 
-impl Lane {
+impl ChannelQueue {
     /// Creates a queue for at most `max` entries.
     #[must_use]
     pub fn new(channel: Channel, max: usize) -> Self {
-        let inner = Inner { pending: Pending::new(max), in_hand: None, overflowed: false, trouble: None };
-        Self { channel, max, inner: Mutex::new(inner), bell: Notify::new() }
+        let inner = Inner { pending: PendingItems::new(max), in_flight: None, overflowed: false, last_error: None };
+        Self { channel, max, inner: Mutex::new(inner), wakeup: Notify::new() }
     }
 
     #[must_use]
@@ -67,25 +67,25 @@ impl Lane {
     #[must_use]
     pub fn has(&self, id: &EntryId) -> bool {
         let inner = self.lock();
-        inner.pending.has(id) || inner.in_hand.as_ref() == Some(id)
+        inner.pending.has(id) || inner.in_flight.as_ref() == Some(id)
     }
 
     /// Returns true if nothing is queued or being processed.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         let inner = self.lock();
-        inner.pending.is_empty() && inner.in_hand.is_none()
+        inner.pending.is_empty() && inner.in_flight.is_none()
     }
 
     /// Returns why the channel did not accept the last item, or `None` if it did.
     #[must_use]
-    pub fn trouble(&self) -> Option<PortError> {
-        self.lock().trouble.clone()
+    pub fn last_error(&self) -> Option<PortError> {
+        self.lock().last_error.clone()
     }
 
     /// Records the result of the last item.
-    pub fn note_trouble(&self, trouble: Option<PortError>) {
-        self.lock().trouble = trouble;
+    pub fn set_last_error(&self, last_error: Option<PortError>) {
+        self.lock().last_error = last_error;
     }
 
     /// Queues an item. If the queue is full, an item is dropped and counted, and the
@@ -96,13 +96,13 @@ impl Lane {
         inner.put(self.channel, item);
         inner.measure(self.channel);
         drop(inner);
-        self.bell.notify_one();
+        self.wakeup.notify_one();
     }
 
     /// Returns true once after an overflow, as soon as half of the queue is free: the whole
     /// ledger must then be read.
     #[must_use]
-    pub fn wants_whole_ledger(&self) -> bool {
+    pub fn take_resync_request(&self) -> bool {
         let mut inner = self.lock();
         let wants = inner.overflowed && inner.pending.len() <= self.max / 2;
         if wants {
@@ -117,7 +117,7 @@ impl Lane {
             let next_due = {
                 let mut inner = self.lock();
                 if let Some(item) = inner.pending.take(Instant::now()) {
-                    inner.in_hand = Some(item.subject.id().clone());
+                    inner.in_flight = Some(item.subject.id().clone());
                     return item;
                 }
                 inner.pending.next_due()
@@ -125,9 +125,9 @@ impl Lane {
             match next_due {
                 Some(due) => tokio::select! {
                     () = tokio::time::sleep_until(due) => {}
-                    () = self.bell.notified() => {}
+                    () = self.wakeup.notified() => {}
                 },
-                None => self.bell.notified().await,
+                None => self.wakeup.notified().await,
             }
         }
     }
@@ -136,7 +136,7 @@ impl Lane {
     /// at the end of the queue, unless a newer state of its entry was queued in the meantime.
     pub fn done(&self, again: Option<Item>) {
         let mut inner = self.lock();
-        inner.in_hand = None;
+        inner.in_flight = None;
         if let Some(item) = again {
             inner.put(self.channel, item);
         }
@@ -156,18 +156,18 @@ impl Inner {
     fn put(&mut self, channel: Channel, item: Item) {
         let (id, channel) = (item.subject.id().clone(), channel.as_str());
         let dropped = match self.pending.put(item) {
-            Put::In => return,
-            Put::Instead(old) => old,
-            Put::Dropped => id,
-            Put::Full => {
+            PutOutcome::Queued => return,
+            PutOutcome::Evicted(old) => old,
+            PutOutcome::Dropped => id,
+            PutOutcome::Full => {
                 self.overflowed = true;
                 metrics::counter!("picket_chatops_questions_held_back_total", "channel" => channel).increment(1);
-                tracing::error!(channel, entry = %id, "a question finds no room among the questions that its channel has not taken yet; it is put again");
+                tracing::error!(channel, entry = %id, "channel queue is full of approval requests and pages; this one will be queued later");
                 return;
             }
         };
         self.overflowed = true;
         metrics::counter!("picket_chatops_dropped_total", "channel" => channel).increment(1);
-        tracing::warn!(channel, entry = %dropped, "a channel's queue is full: the oldest news that is no question was dropped");
+        tracing::warn!(channel, entry = %dropped, "channel queue is full; dropped the oldest status update");
     }
 }

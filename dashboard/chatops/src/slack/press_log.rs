@@ -17,7 +17,7 @@ type Key = (EntryId, Timestamp);
 
 /// What is known about a button press before the coordinator is asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Known {
+pub enum PressStatus {
     /// Nothing is known; ask the coordinator.
     New,
     /// The same press was delivered before. The first delivery is answered or in progress.
@@ -28,7 +28,7 @@ pub enum Known {
 
 /// The button presses by question.
 #[derive(Debug, Default)]
-pub struct Answered {
+pub struct PressLog {
     questions: BTreeMap<Key, Question>,
     order: VecDeque<Key>,
 }
@@ -42,9 +42,9 @@ struct Question {
 /// Maximum number of presses per question.
 const PRESSES_MAX: usize = 64;
 
-impl Answered {
+impl PressLog {
     /// Records a press.
-    pub fn note(&mut self, press: &Press) -> Known {
+    pub fn record(&mut self, press: &Press) -> PressStatus {
         let key = key(press);
         if !self.questions.contains_key(&key) {
             if self.order.len() >= QUESTIONS_MAX
@@ -56,15 +56,15 @@ impl Answered {
         }
         let question = self.questions.entry(key).or_default();
         if question.asked.contains(&press.request_id) {
-            return Known::Repeat;
+            return PressStatus::Repeat;
         }
         if let Some((by, verb)) = &question.decided {
-            return Known::Decided(by.clone(), *verb);
+            return PressStatus::Decided(by.clone(), *verb);
         }
         if question.asked.len() < PRESSES_MAX {
             question.asked.push(press.request_id.clone());
         }
-        Known::New
+        PressStatus::New
     }
 
     /// Records that the coordinator accepted the decision.

@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{PoisonError, RwLock};
 
 /// Maximum number of ended entries. They are kept to explain late button presses.
-const OVER_MAX: usize = 2048;
+const ENDED_MAX: usize = 2048;
 /// Maximum number of entries. The coordinator keeps far fewer open.
 const ENTRIES_MAX: usize = 8192;
 
-/// The bridge updates the board, and button presses read it.
+/// The bridge updates this cache, and the button handler reads it.
 #[derive(Debug, Default)]
-pub struct Board(RwLock<Entries>);
+pub struct EntryCache(RwLock<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
@@ -20,10 +20,10 @@ struct Entries {
     over: VecDeque<EntryId>,
 }
 
-impl Board {
+impl EntryCache {
     /// Stores an entry. Returns false if a newer state is already known. The history of an entry
     /// only grows, so the longer one is newer.
-    pub fn note(&self, entry: &LedgerEntry) -> bool {
+    pub fn record(&self, entry: &LedgerEntry) -> bool {
         let mut entries = self.0.write().unwrap_or_else(PoisonError::into_inner);
         let before = entries.known.get(&entry.id).map(|known| (known.history.len(), known.state.is_terminal()));
         if before.is_some_and(|(states, _)| states > entry.history.len()) {
@@ -33,7 +33,7 @@ impl Board {
             entries.over.push_back(entry.id.clone());
         }
         entries.known.insert(entry.id.clone(), entry.clone());
-        while entries.over.len() > OVER_MAX || (entries.known.len() > ENTRIES_MAX && !entries.over.is_empty()) {
+        while entries.over.len() > ENDED_MAX || (entries.known.len() > ENTRIES_MAX && !entries.over.is_empty()) {
             if let Some(oldest) = entries.over.pop_front() {
                 entries.known.remove(&oldest);
             }

@@ -20,7 +20,7 @@ pub fn service(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-pub async fn tell(bus: &FakeBus, record: &IncidentRecord) {
+pub async fn publish(bus: &FakeBus, record: &IncidentRecord) {
     bus.put(&IncidentRecord::topic(&record.incident.id), serde_json::to_vec(record).unwrap()).await.unwrap();
 }
 

@@ -4,7 +4,7 @@
 //! A message is recorded after it was sent. A crash in between repeats it, which is better than
 //! losing a question. For PagerDuty, the `dedup_key` makes a repetition part of the same alert.
 
-use super::decide::{Channel, Outgoing, Say};
+use super::decide::{Channel, Outgoing, MessageKind};
 use crate::slack::client::PostRef;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -31,7 +31,7 @@ pub enum Stage {
 /// The last message in a chat about an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Told {
+pub struct LastMessage {
     pub stage: Stage,
     /// The number of states in the entry's history at that time.
     pub step: usize,
@@ -54,9 +54,9 @@ pub struct Alarm {
 /// The recorded messages about an entry. Channels where nothing is open are left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct EntrySeen {
+pub struct EntryMessages {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    chats: BTreeMap<Channel, Told>,
+    chats: BTreeMap<Channel, LastMessage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alarm: Option<Alarm>,
     /// Increases with every recorded message. When the record is full, the entry with the
@@ -64,10 +64,10 @@ pub struct EntrySeen {
     noted: u64,
 }
 
-impl EntrySeen {
+impl EntryMessages {
     /// Returns the last message in a chat.
     #[must_use]
-    pub fn told(&self, channel: Channel) -> Option<&Told> {
+    pub fn last_message(&self, channel: Channel) -> Option<&LastMessage> {
         self.chats.get(&channel)
     }
 
@@ -81,18 +81,18 @@ impl EntrySeen {
 /// an ended entry without a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Seen {
-    entries: BTreeMap<EntryId, EntrySeen>,
+pub struct SentLog {
+    entries: BTreeMap<EntryId, EntryMessages>,
     noted: u64,
 }
 
 /// Maximum number of entries. The coordinator keeps far fewer open.
 pub const ENTRIES_MAX: usize = 4096;
 
-impl Seen {
+impl SentLog {
     /// Returns the record of an entry.
     #[must_use]
-    pub fn of(&self, id: &EntryId) -> Option<&EntrySeen> {
+    pub fn of(&self, id: &EntryId) -> Option<&EntryMessages> {
         self.entries.get(id)
     }
 
@@ -103,42 +103,42 @@ impl Seen {
 
     /// Records a message. `looks` means that a person must look at the entry. `post` is the
     /// message, if it can be updated. Returns an entry whose record was removed to make room.
-    pub fn note(&mut self, said: &Outgoing, looks: bool, post: Option<PostRef>) -> Option<EntryId> {
+    pub fn record(&mut self, sent: &Outgoing, looks: bool, post: Option<PostRef>) -> Option<EntryId> {
         self.noted += 1;
         let noted = self.noted;
-        let seen = self.entries.entry(said.entry.clone()).or_default();
-        seen.noted = noted;
-        let step = said.step;
-        let stage = match said.say {
-            Say::Ask => Some(Stage::Asked),
-            Say::Page => Some(Stage::Paged),
-            Say::Answered | Say::AskedAgain => Some(Stage::Answered),
-            Say::Over | Say::Gone | Say::Raise | Say::Resolve => None,
+        let sent_log = self.entries.entry(sent.entry.clone()).or_default();
+        sent_log.noted = noted;
+        let step = sent.step;
+        let stage = match sent.kind {
+            MessageKind::Ask => Some(Stage::Asked),
+            MessageKind::Page => Some(Stage::Paged),
+            MessageKind::Answered | MessageKind::AskedAgain => Some(Stage::Answered),
+            MessageKind::Over | MessageKind::Gone | MessageKind::Raise | MessageKind::Resolve => None,
         };
-        match (stage, said.say) {
-            (Some(stage), _) => drop(seen.chats.insert(said.channel, Told { stage, step, post })),
-            (None, Say::Raise) => seen.alarm = Some(Alarm { looks, step }),
-            (None, Say::Resolve) => seen.alarm = None,
-            (None, _) => drop(seen.chats.remove(&said.channel)),
+        match (stage, sent.kind) {
+            (Some(stage), _) => drop(sent_log.chats.insert(sent.channel, LastMessage { stage, step, post })),
+            (None, MessageKind::Raise) => sent_log.alarm = Some(Alarm { looks, step }),
+            (None, MessageKind::Resolve) => sent_log.alarm = None,
+            (None, _) => drop(sent_log.chats.remove(&sent.channel)),
         }
-        if seen.is_empty() {
-            self.entries.remove(&said.entry);
+        if sent_log.is_empty() {
+            self.entries.remove(&sent.entry);
         }
         if self.entries.len() <= ENTRIES_MAX {
             return None;
         }
-        let oldest = self.entries.iter().min_by_key(|(_, seen)| seen.noted).map(|(id, _)| id.clone())?;
+        let oldest = self.entries.iter().min_by_key(|(_, sent_log)| sent_log.noted).map(|(id, _)| id.clone())?;
         self.entries.remove(&oldest);
         Some(oldest)
     }
 
     /// Removes records of channels that are no longer configured.
-    pub fn keep(&mut self, channels: &[Channel]) {
-        for seen in self.entries.values_mut() {
-            seen.chats.retain(|channel, _| channels.contains(channel));
-            seen.alarm = seen.alarm.filter(|_| channels.contains(&Channel::PagerDuty));
+    pub fn retain_channels(&mut self, channels: &[Channel]) {
+        for sent_log in self.entries.values_mut() {
+            sent_log.chats.retain(|channel, _| channels.contains(channel));
+            sent_log.alarm = sent_log.alarm.filter(|_| channels.contains(&Channel::PagerDuty));
         }
-        self.entries.retain(|_, seen| !seen.is_empty());
+        self.entries.retain(|_, sent_log| !sent_log.is_empty());
     }
 }
 
@@ -146,7 +146,7 @@ impl Seen {
 #[derive(Debug)]
 pub struct Store {
     path: PathBuf,
-    seen: Mutex<Seen>,
+    sent_log: Mutex<SentLog>,
 }
 
 /// Maximum size of the file, far more than [`ENTRIES_MAX`] entries need.
@@ -162,9 +162,9 @@ impl Store {
         let path = path.into();
         let damaged = |why: String| PortError::Damaged {
             what: path.display().to_string(),
-            why: format!("{why}; move it away, and everything that is open is told to the channels once more"),
+            why: format!("{why}; move it away to continue (messages about all open entries will be sent again)"),
         };
-        let seen = match File::open(&path) {
+        let sent_log = match File::open(&path) {
             Ok(file) => {
                 let mut bytes = Vec::new();
                 file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|e| unavailable(&path, &e))?;
@@ -173,15 +173,15 @@ impl Store {
                 }
                 serde_json::from_slice(&bytes).map_err(|e| damaged(e.to_string()))?
             }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Seen::default(),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => SentLog::default(),
             Err(error) => return Err(unavailable(&path, &error)),
         };
-        Ok(Self { path, seen: Mutex::new(seen) })
+        Ok(Self { path, sent_log: Mutex::new(sent_log) })
     }
 
     /// Reads the record.
-    pub fn look<R>(&self, at: impl FnOnce(&Seen) -> R) -> R {
-        at(&self.seen.lock().unwrap_or_else(PoisonError::into_inner))
+    pub fn read<R>(&self, at: impl FnOnce(&SentLog) -> R) -> R {
+        at(&self.sent_log.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Changes the record and writes the file. If writing fails, the change remains in memory.
@@ -189,12 +189,12 @@ impl Store {
     /// # Errors
     /// `Unavailable` if the file cannot be written. After a restart, messages sent
     /// since then are repeated.
-    pub fn change<R>(&self, edit: impl FnOnce(&mut Seen) -> R) -> PortResult<R> {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let result = edit(&mut seen);
+    pub fn change<R>(&self, edit: impl FnOnce(&mut SentLog) -> R) -> PortResult<R> {
+        let mut sent_log = self.sent_log.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = edit(&mut sent_log);
         // Write while holding the lock, so that an older state cannot overwrite a newer one.
         let bytes =
-            serde_json::to_vec(&*seen).map_err(|e| PortError::Damaged { what: self.path.display().to_string(), why: e.to_string() })?;
+            serde_json::to_vec(&*sent_log).map_err(|e| PortError::Damaged { what: self.path.display().to_string(), why: e.to_string() })?;
         replace(&self.path, &bytes).map_err(|e| unavailable(&self.path, &e))?;
         Ok(result)
     }
@@ -203,10 +203,10 @@ impl Store {
     ///
     /// # Errors
     /// Same as [`Store::change`].
-    pub fn note(&self, said: &Outgoing, entry: Option<&LedgerEntry>, post: Option<PostRef>) -> PortResult<()> {
-        let looks = entry.is_some_and(|e| super::decide::is_question(e) && e.state != picket_core::ledger::EntryState::AwaitingApproval);
-        if let Some(forgotten) = self.change(|seen| seen.note(said, looks, post))? {
-            tracing::error!(entry = %forgotten, "too much is open at once: what was told of this entry is forgotten");
+    pub fn record(&self, sent: &Outgoing, entry: Option<&LedgerEntry>, post: Option<PostRef>) -> PortResult<()> {
+        let looks = entry.is_some_and(|e| super::decide::needs_person(e) && e.state != picket_core::ledger::EntryState::AwaitingApproval);
+        if let Some(forgotten) = self.change(|sent_log| sent_log.record(sent, looks, post))? {
+            tracing::error!(entry = %forgotten, "too many open entries; dropped the record of messages sent for this one");
             metrics::counter!("picket_chatops_forgotten_total").increment(1);
         }
         Ok(())

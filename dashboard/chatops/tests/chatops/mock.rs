@@ -21,7 +21,7 @@ pub const DEADLINE: Duration = Duration::from_secs(20);
 
 /// A recorded request.
 #[derive(Clone, Debug)]
-pub struct Sent {
+pub struct RecordedRequest {
     pub path: String,
     pub bearer: Option<String>,
     pub content_type: String,
@@ -31,30 +31,30 @@ pub struct Sent {
 
 /// A scripted response.
 #[derive(Clone, Debug)]
-pub struct Scripted {
+pub struct ScriptedResponse {
     pub status: u16,
     pub header: Option<(&'static str, String)>,
     pub body: String,
 }
 
 #[derive(Clone)]
-pub struct Outside {
+pub struct MockServer {
     pub address: SocketAddr,
     inner: Arc<Inner>,
 }
 
 #[derive(Default)]
 struct Inner {
-    sent: Mutex<Vec<Sent>>,
-    scripted: Mutex<BTreeMap<String, VecDeque<Scripted>>>,
+    sent: Mutex<Vec<RecordedRequest>>,
+    scripted: Mutex<BTreeMap<String, VecDeque<ScriptedResponse>>>,
     down: Mutex<Vec<String>>,
     arrived: Notify,
 }
 
-impl Outside {
+impl MockServer {
     pub async fn start() -> Self {
         let inner = Arc::new(Inner::default());
-        let router = Router::new().fallback(take).with_state(inner.clone());
+        let router = Router::new().fallback(handle).with_state(inner.clone());
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
@@ -67,7 +67,7 @@ impl Outside {
 
     /// Scripts the next response at `path`.
     pub fn script(&self, path: &str, status: u16, header: Option<(&'static str, String)>, body: &str) {
-        let answer = Scripted { status, header, body: body.to_owned() };
+        let answer = ScriptedResponse { status, header, body: body.to_owned() };
         self.inner.scripted.lock().unwrap().entry(path.to_owned()).or_default().push_back(answer);
     }
 
@@ -81,12 +81,12 @@ impl Outside {
     }
 
     /// Returns the requests whose path starts with `path`.
-    pub fn sent(&self, path: &str) -> Vec<Sent> {
+    pub fn sent(&self, path: &str) -> Vec<RecordedRequest> {
         self.inner.sent.lock().unwrap().iter().filter(|s| s.path.starts_with(path)).cloned().collect()
     }
 
     /// Waits until there are `n` requests whose path starts with `path`.
-    pub async fn wait(&self, path: &str, n: usize) -> Vec<Sent> {
+    pub async fn wait(&self, path: &str, n: usize) -> Vec<RecordedRequest> {
         let waited = tokio::time::timeout(DEADLINE, async {
             loop {
                 let arrived = self.inner.arrived.notified();
@@ -101,12 +101,12 @@ impl Outside {
     }
 }
 
-async fn take(State(inner): State<Arc<Inner>>, uri: Uri, headers: HeaderMap, body: Bytes) -> impl IntoResponse {
+async fn handle(State(inner): State<Arc<Inner>>, uri: Uri, headers: HeaderMap, body: Bytes) -> impl IntoResponse {
     let text = |name: header::HeaderName| headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned();
     let path = uri.path().to_owned();
     let count = {
         let mut sent = inner.sent.lock().unwrap();
-        sent.push(Sent {
+        sent.push(RecordedRequest {
             path: path.clone(),
             bearer: text(header::AUTHORIZATION).strip_prefix("Bearer ").map(str::to_owned),
             content_type: text(header::CONTENT_TYPE),
@@ -120,8 +120,8 @@ async fn take(State(inner): State<Arc<Inner>>, uri: Uri, headers: HeaderMap, bod
     let is_down = inner.down.lock().unwrap().iter().any(|down| path.starts_with(down));
     let answer = match (scripted, is_down) {
         (Some(answer), _) => answer,
-        (None, true) => Scripted { status: 503, header: None, body: "down".into() },
-        (None, false) => usual(&path, count),
+        (None, true) => ScriptedResponse { status: 503, header: None, body: "down".into() },
+        (None, false) => default_response(&path, count),
     };
     let mut headers = HeaderMap::new();
     if let Some((name, value)) = answer.header {
@@ -130,7 +130,7 @@ async fn take(State(inner): State<Arc<Inner>>, uri: Uri, headers: HeaderMap, bod
     (StatusCode::from_u16(answer.status).unwrap(), headers, answer.body)
 }
 
-fn usual(path: &str, count: usize) -> Scripted {
+fn default_response(path: &str, count: usize) -> ScriptedResponse {
     let (status, body) = match path {
         "/api/chat.postMessage" => (200, json!({ "ok": true, "channel": "C1AB", "ts": format!("1700000000.{count:06}") }).to_string()),
         "/api/chat.update" => (200, json!({ "ok": true, "channel": "C1AB", "ts": "1" }).to_string()),
@@ -138,7 +138,7 @@ fn usual(path: &str, count: usize) -> Scripted {
         "/teams" => (202, String::new()),
         _ => (200, "ok".to_owned()),
     };
-    Scripted { status, header: None, body }
+    ScriptedResponse { status, header: None, body }
 }
 
 /// Creates a client with short pauses between attempts.

@@ -1,6 +1,6 @@
 //! Records the answers that were sent in a small file, so that they are not repeated after a restart.
 
-use crate::bridge::seen::replace;
+use crate::bridge::sent_log::replace;
 use picket_core::ports::{PortError, PortResult};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -13,15 +13,15 @@ const PER_INCIDENT_MAX: usize = 3;
 
 /// The record of sent answers.
 #[derive(Debug)]
-pub struct Given {
+pub struct AnswerLog {
     path: PathBuf,
-    answers: Mutex<VecDeque<Answered>>,
+    answers: Mutex<VecDeque<AnswerKey>>,
 }
 
 /// The receiver, the incident and the verdict of an answer.
-type Answered = (String, String, String);
+type AnswerKey = (String, String, String);
 
-impl Given {
+impl AnswerLog {
     /// Opens the file, or starts with an empty record if the file does not exist.
     ///
     /// # Errors
@@ -33,7 +33,7 @@ impl Given {
 
     /// Returns true if this verdict was already sent, or if the incident has received the maximum number of answers.
     #[must_use]
-    pub fn is_enough(&self, to: &str, incident: &str, verdict: &str) -> bool {
+    pub fn should_skip(&self, to: &str, incident: &str, verdict: &str) -> bool {
         let answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
         let mut same = answers.iter().filter(|(a, b, _)| a == to && b == incident).peekable();
         same.peek().is_some() && (same.clone().any(|(_, _, known)| known == verdict) || same.count() >= PER_INCIDENT_MAX)
@@ -43,7 +43,7 @@ impl Given {
     ///
     /// # Errors
     /// `Unavailable` if the file cannot be written.
-    pub fn note(&self, to: &str, incident: &str, verdict: &str) -> PortResult<()> {
+    pub fn record(&self, to: &str, incident: &str, verdict: &str) -> PortResult<()> {
         let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
         answers.push_back((to.to_owned(), incident.to_owned(), verdict.to_owned()));
         while answers.len() > ANSWERS_MAX {
@@ -58,7 +58,7 @@ pub(super) fn read<T: serde::de::DeserializeOwned + Default>(path: &Path) -> Por
     match std::fs::read(path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|e| PortError::Damaged {
             what: path.display().to_string(),
-            why: format!("{e}; move it away, and alerts are answered anew"),
+            why: format!("{e}; move it away to continue (alerts will be answered again)"),
         }),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(T::default()),
         Err(error) => Err(PortError::Unavailable { what: path.display().to_string(), why: error.to_string() }),
@@ -76,20 +76,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_diagnosis_is_told_once_and_a_restless_one_a_few_times() {
+    fn limits_answers_per_verdict_and_incident() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("answered.json");
-        let given = Given::open(path.clone()).unwrap();
-        assert!(!given.is_enough("grafana", "i1", "a"));
-        given.note("grafana", "i1", "a").unwrap();
-        let given = Given::open(path.clone()).unwrap();
-        assert!(given.is_enough("grafana", "i1", "a") && !given.is_enough("thread", "i1", "a") && !given.is_enough("grafana", "i2", "a"));
+        let answer_log = AnswerLog::open(path.clone()).unwrap();
+        assert!(!answer_log.should_skip("grafana", "i1", "a"));
+        answer_log.record("grafana", "i1", "a").unwrap();
+        let answer_log = AnswerLog::open(path.clone()).unwrap();
+        assert!(answer_log.should_skip("grafana", "i1", "a") && !answer_log.should_skip("thread", "i1", "a") && !answer_log.should_skip("grafana", "i2", "a"));
         for verdict in ["b", "c"] {
-            assert!(!given.is_enough("grafana", "i1", verdict));
-            given.note("grafana", "i1", verdict).unwrap();
+            assert!(!answer_log.should_skip("grafana", "i1", verdict));
+            answer_log.record("grafana", "i1", verdict).unwrap();
         }
-        assert!(given.is_enough("grafana", "i1", "d"));
+        assert!(answer_log.should_skip("grafana", "i1", "d"));
         std::fs::write(&path, "{").unwrap();
-        assert!(matches!(Given::open(path), Err(PortError::Damaged { .. })));
+        assert!(matches!(AnswerLog::open(path), Err(PortError::Damaged { .. })));
     }
 }
