@@ -1,6 +1,6 @@
 //! Error types, and the conversion of failed requests into port errors.
 
-use crate::http::Unanswered;
+use crate::http::TransportError;
 use picket_core::ports::PortError;
 
 /// Why an executor cannot be created.
@@ -28,10 +28,10 @@ pub(crate) enum Call {
 }
 
 /// Converts a request without a response.
-pub(crate) fn unanswered(what: &str, call: Call, error: Unanswered) -> PortError {
+pub(crate) fn transport_error(what: &str, call: Call, error: TransportError) -> PortError {
     match (error, call) {
-        (Unanswered::NotSent(why), _) | (Unanswered::Unknown(why), Call::Read) => PortError::Unavailable { what: what.to_owned(), why },
-        (Unanswered::Unknown(_), Call::Write) | (Unanswered::InTime, _) => PortError::Timeout { what: what.to_owned() },
+        (TransportError::NotSent(why), _) | (TransportError::Unknown(why), Call::Read) => PortError::Unavailable { what: what.to_owned(), why },
+        (TransportError::Unknown(_), Call::Write) | (TransportError::InTime, _) => PortError::Timeout { what: what.to_owned() },
     }
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn server_side(what: &str, call: Call, why: String) -> PortError {
 }
 
 /// Shortens a server's message for logs and removes control characters.
-pub(crate) fn words(text: &str) -> String {
+pub(crate) fn sanitize(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(300).collect()
 }
 
@@ -53,18 +53,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_end_of_a_write_is_a_timeout_and_never_unavailable() {
-        let unknown = || Unanswered::Unknown("reset".into());
-        assert!(matches!(unanswered("x", Call::Write, unknown()), PortError::Timeout { .. }));
-        assert!(matches!(unanswered("x", Call::Read, unknown()), PortError::Unavailable { .. }));
-        assert!(matches!(unanswered("x", Call::Write, Unanswered::NotSent("refused".into())), PortError::Unavailable { .. }));
-        assert!(matches!(unanswered("x", Call::Read, Unanswered::InTime), PortError::Timeout { .. }));
+    fn unknown_write_outcome_is_timeout() {
+        let unknown = || TransportError::Unknown("reset".into());
+        assert!(matches!(transport_error("x", Call::Write, unknown()), PortError::Timeout { .. }));
+        assert!(matches!(transport_error("x", Call::Read, unknown()), PortError::Unavailable { .. }));
+        assert!(matches!(transport_error("x", Call::Write, TransportError::NotSent("refused".into())), PortError::Unavailable { .. }));
+        assert!(matches!(transport_error("x", Call::Read, TransportError::InTime), PortError::Timeout { .. }));
         assert!(matches!(server_side("x", Call::Write, "500".into()), PortError::Timeout { .. }));
     }
 
     #[test]
-    fn a_servers_words_are_cut_and_cleaned() {
-        assert_eq!(words("a\u{1b}[31m\nb"), "a[31mb");
-        assert_eq!(words(&"x".repeat(1000)).len(), 300);
+    fn sanitizes_server_messages() {
+        assert_eq!(sanitize("a\u{1b}[31m\nb"), "a[31mb");
+        assert_eq!(sanitize(&"x".repeat(1000)).len(), 300);
     }
 }

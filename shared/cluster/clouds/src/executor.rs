@@ -19,12 +19,12 @@ use std::sync::Arc;
 /// Executes actions on the services of one cluster that run directly on a cloud platform.
 #[derive(Clone)]
 pub struct CloudExecutor {
-    places: Arc<BTreeMap<ServiceId, Place>>,
+    backends: Arc<BTreeMap<ServiceId, Backend>>,
     parallel: usize,
 }
 
 #[derive(Clone)]
-pub(crate) enum Place {
+pub(crate) enum Backend {
     #[cfg(feature = "aws")]
     Aws(crate::aws::AwsTarget),
     #[cfg(feature = "azure")]
@@ -34,7 +34,7 @@ pub(crate) enum Place {
 impl std::fmt::Debug for CloudExecutor {
     /// Leaves out the targets, which hold credentials.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CloudExecutor").field("services", &self.places.keys()).finish_non_exhaustive()
+        f.debug_struct("CloudExecutor").field("services", &self.backends.keys()).finish_non_exhaustive()
     }
 }
 
@@ -55,21 +55,21 @@ impl CloudExecutor {
     /// Same as [`Self::new`].
     pub fn with_clock(cluster: &ClusterName, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Result<Self, CloudError> {
         settings.validate()?;
-        let ways = Ways::new(settings, &clock)?;
-        let mut places = BTreeMap::new();
+        let clients = CloudClients::new(settings, &clock)?;
+        let mut backends = BTreeMap::new();
         for (service, target) in &settings.targets {
             let (namespace, name) = service.split_once('/').unwrap_or_default();
-            let place = ways.to(target).ok_or_else(|| {
-                CloudError::new(format!("clouds.targets.{service}"), format!("this build cannot reach {}", object(target).kind))
+            let backend = clients.backend_for(target).ok_or_else(|| {
+                CloudError::new(format!("clouds.targets.{service}"), format!("this build does not support {}", object(target).kind))
             })?;
-            places.insert(ServiceId::new(cluster.clone(), namespace, name), place);
+            backends.insert(ServiceId::new(cluster.clone(), namespace, name), backend);
         }
-        Ok(Self { places: Arc::new(places), parallel: settings.parallel })
+        Ok(Self { backends: Arc::new(backends), parallel: settings.parallel })
     }
 
     /// Returns every service with its target.
-    pub(crate) fn places(&self) -> Vec<(ServiceId, Place)> {
-        self.places.iter().map(|(service, place)| (service.clone(), place.clone())).collect()
+    pub(crate) fn backends(&self) -> Vec<(ServiceId, Backend)> {
+        self.backends.iter().map(|(service, backend)| (service.clone(), backend.clone())).collect()
     }
 
     /// Returns how many targets are accessed at the same time.
@@ -80,7 +80,7 @@ impl CloudExecutor {
     /// Returns true if the settings contain the work's service.
     #[must_use]
     pub fn handles(&self, work: &Work) -> bool {
-        self.places.contains_key(&work.action().service)
+        self.backends.contains_key(&work.action().service)
     }
 
     /// Returns the object that actions on a service change, or `None` if the settings do
@@ -90,9 +90,9 @@ impl CloudExecutor {
         settings.targets.get(&format!("{}/{}", service.namespace, service.name)).map(object)
     }
 
-    fn place(&self, work: &Work) -> PortResult<&Place> {
+    fn backend(&self, work: &Work) -> PortResult<&Backend> {
         let service = &work.action().service;
-        self.places.get(service).ok_or_else(|| PortError::Refused {
+        self.backends.get(service).ok_or_else(|| PortError::Refused {
             what: service.to_string(),
             why: "no cloud target is configured for it (clouds.targets)".to_owned(),
         })
@@ -100,16 +100,16 @@ impl CloudExecutor {
 }
 
 /// The clients for the clouds that the targets need.
-struct Ways {
+struct CloudClients {
     #[cfg(feature = "aws")]
     aws: Option<crate::aws::Aws>,
     #[cfg(feature = "azure")]
     azure: Option<crate::azure::Azure>,
 }
 
-impl Ways {
+impl CloudClients {
     fn new(settings: &CloudSettings, clock: &Arc<dyn Clock>) -> Result<Self, CloudError> {
-        let http = Http::new(settings.reaches_far())?;
+        let http = Http::new(settings.needs_remote_host())?;
         #[cfg(feature = "aws")]
         let needs_aws = settings.targets.values().any(|t| matches!(t, CloudTarget::Ecs { .. } | CloudTarget::Asg { .. }));
         #[cfg(feature = "azure")]
@@ -123,62 +123,62 @@ impl Ways {
     }
 
     /// Returns `None` if this build does not support the target's cloud.
-    fn to(&self, target: &CloudTarget) -> Option<Place> {
+    fn backend_for(&self, target: &CloudTarget) -> Option<Backend> {
         #[cfg(feature = "aws")]
-        if let Some(place) = self.aws.as_ref().and_then(|aws| aws.target(target)) {
-            return Some(Place::Aws(place));
+        if let Some(backend) = self.aws.as_ref().and_then(|aws| aws.target(target)) {
+            return Some(Backend::Aws(backend));
         }
         #[cfg(feature = "azure")]
-        if let Some(place) = self.azure.as_ref().and_then(|azure| azure.target(target)) {
-            return Some(Place::Azure(place));
+        if let Some(backend) = self.azure.as_ref().and_then(|azure| azure.target(target)) {
+            return Some(Backend::Azure(backend));
         }
         None
     }
 }
 
-macro_rules! on {
-    ($place:expr, $target:ident => $call:expr) => {
-        match $place {
+macro_rules! dispatch {
+    ($backend:expr, $target:ident => $call:expr) => {
+        match $backend {
             #[cfg(feature = "aws")]
-            Place::Aws($target) => $call,
+            Backend::Aws($target) => $call,
             #[cfg(feature = "azure")]
-            Place::Azure($target) => $call,
+            Backend::Azure($target) => $call,
         }
     };
 }
 
-impl Place {
+impl Backend {
     /// Returns the state of the resource, or `None` if it does not exist.
     pub(crate) async fn snapshot(&self) -> PortResult<Option<crate::snapshot::Snapshot>> {
-        on!(self, target => target.snapshot().await)
+        dispatch!(self, target => target.snapshot().await)
     }
 
     async fn fence(&self, token: FencingToken) -> PortResult<()> {
-        on!(self, target => target.fence(token).await)
+        dispatch!(self, target => target.fence(token).await)
     }
 }
 
 impl RemediationExecutor for CloudExecutor {
     async fn prepare(&self, work: &Work) -> PortResult<Before> {
-        on!(self.place(work)?, target => target.prepare(work).await)
+        dispatch!(self.backend(work)?, target => target.prepare(work).await)
     }
 
     async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
-        on!(self.place(claimed.work())?, target => target.execute(claimed, before, now).await)
+        dispatch!(self.backend(claimed.work())?, target => target.execute(claimed, before, now).await)
     }
 
     async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
-        on!(self.place(work)?, target => target.prove(entry, token, work, before, now).await)
+        dispatch!(self.backend(work)?, target => target.prove(entry, token, work, before, now).await)
     }
 
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
-        self.place(work)?.fence(token).await
+        self.backend(work)?.fence(token).await
     }
 
     /// Tries every target even if some fail, and returns the first error.
     async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
-        let places: Vec<Place> = self.places.values().cloned().collect();
-        let fences = futures::stream::iter(places).map(|place| async move { place.fence(token).await });
+        let backends: Vec<Backend> = self.backends.values().cloned().collect();
+        let fences = futures::stream::iter(backends).map(|backend| async move { backend.fence(token).await });
         let ends: Vec<PortResult<()>> = fences.buffer_unordered(self.parallel).collect().await;
         ends.into_iter().collect()
     }

@@ -4,12 +4,12 @@ use crate::error::CloudError;
 use std::time::{Duration, Instant};
 
 /// Maximum size of a response. Expected responses are far smaller.
-const ANSWER_MAX_BYTES: usize = 2 << 20;
-const CONNECT: Duration = Duration::from_secs(2);
+const RESPONSE_MAX_BYTES: usize = 2 << 20;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why there is no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Unanswered {
+pub(crate) enum TransportError {
     /// No connection was made, so the request had no effect.
     NotSent(String),
     /// The request was or may have been sent, and its outcome is unknown.
@@ -20,13 +20,13 @@ pub(crate) enum Unanswered {
 
 /// An HTTP response.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub status: u16,
     pub headers: reqwest::header::HeaderMap,
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
@@ -42,43 +42,43 @@ impl Answer {
 #[derive(Clone, Debug)]
 pub(crate) struct Http {
     /// For remote hosts; `None` if the settings contain only local addresses.
-    far: Option<reqwest::Client>,
+    remote: Option<reqwest::Client>,
     /// For plain HTTP to local addresses, without a proxy and without trusted certificates.
-    near: reqwest::Client,
+    local: reqwest::Client,
 }
 
 impl Http {
-    /// Creates the clients. `far` must be true if any remote host is needed.
+    /// Creates the clients. `remote` must be true if any remote host is needed.
     ///
     /// # Errors
     /// Returns an error if TLS cannot be set up.
-    pub(crate) fn new(far: bool) -> Result<Self, CloudError> {
+    pub(crate) fn new(remote: bool) -> Result<Self, CloudError> {
         let build = |builder: reqwest::ClientBuilder| {
-            let builder = builder.connect_timeout(CONNECT).redirect(reqwest::redirect::Policy::none());
+            let builder = builder.connect_timeout(CONNECT_TIMEOUT).redirect(reqwest::redirect::Policy::none());
             // The HTTP client must not resend a write. Only the executor can decide that.
             builder.retry(reqwest::retry::never()).build().map_err(|e| CloudError::new("the HTTP client", e.to_string()))
         };
-        let far = far.then(|| build(reqwest::Client::builder())).transpose()?;
-        Ok(Self { far, near: build(reqwest::Client::builder().no_proxy().tls_certs_only([]))? })
+        let remote = remote.then(|| build(reqwest::Client::builder())).transpose()?;
+        Ok(Self { remote, local: build(reqwest::Client::builder().no_proxy().tls_certs_only([]))? })
     }
 
     pub(crate) fn request(&self, method: reqwest::Method, url: &str) -> reqwest::RequestBuilder {
-        let near = url.starts_with("http:") && is_near(url);
-        self.far.as_ref().filter(|_| !near).unwrap_or(&self.near).request(method, url)
+        let local = url.starts_with("http:") && is_local(url);
+        self.remote.as_ref().filter(|_| !local).unwrap_or(&self.local).request(method, url)
     }
 
     /// Sends a request and reads the whole response within `limit`.
-    pub(crate) async fn send(&self, request: reqwest::RequestBuilder, limit: Duration) -> Result<Answer, Unanswered> {
+    pub(crate) async fn send(&self, request: reqwest::RequestBuilder, limit: Duration) -> Result<Response, TransportError> {
         let begun = Instant::now();
-        let answer = tokio::time::timeout(limit, read(request)).await.unwrap_or(Err(Unanswered::InTime));
+        let response = tokio::time::timeout(limit, read(request)).await.unwrap_or(Err(TransportError::InTime));
         // If the process was paused, the response may have been waiting for
         // long. Treat it as too late.
-        if begun.elapsed() > limit + CONNECT { Err(Unanswered::InTime) } else { answer }
+        if begun.elapsed() > limit + CONNECT_TIMEOUT { Err(TransportError::InTime) } else { response }
     }
 }
 
 /// Returns true for addresses of this machine and link-local addresses.
-pub(crate) fn is_near(url: &str) -> bool {
+pub(crate) fn is_local(url: &str) -> bool {
     let Ok(url) = reqwest::Url::parse(url) else { return false };
     match url.host_str() {
         Some("localhost") => true,
@@ -91,38 +91,38 @@ pub(crate) fn is_near(url: &str) -> bool {
     }
 }
 
-async fn read(request: reqwest::RequestBuilder) -> Result<Answer, Unanswered> {
-    let mut response = request.send().await.map_err(unanswered)?;
+async fn read(request: reqwest::RequestBuilder) -> Result<Response, TransportError> {
+    let mut response = request.send().await.map_err(transport_error)?;
     let (status, headers) = (response.status().as_u16(), response.headers().clone());
     let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(unanswered)? {
-        if body.len() + chunk.len() > ANSWER_MAX_BYTES {
-            return Err(Unanswered::Unknown("the answer is too long".to_owned()));
+    while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
+        if body.len() + chunk.len() > RESPONSE_MAX_BYTES {
+            return Err(TransportError::Unknown("the response is too large".to_owned()));
         }
         body.extend_from_slice(&chunk);
     }
-    Ok(Answer { status, headers, body })
+    Ok(Response { status, headers, body })
 }
 
 /// Converts the error without its URL, because the query may contain secrets.
-fn unanswered(error: reqwest::Error) -> Unanswered {
+fn transport_error(error: reqwest::Error) -> TransportError {
     let error = error.without_url();
-    let words = || {
-        let mut words = error.to_string();
+    let message = || {
+        let mut message = error.to_string();
         let mut cause = std::error::Error::source(&error);
         while let Some(inner) = cause {
-            words.push_str(": ");
-            words.push_str(&inner.to_string());
+            message.push_str(": ");
+            message.push_str(&inner.to_string());
             cause = inner.source();
         }
-        words
+        message
     };
     if error.is_connect() || error.is_builder() {
-        Unanswered::NotSent(words())
+        TransportError::NotSent(message())
     } else if error.is_timeout() {
-        Unanswered::InTime
+        TransportError::InTime
     } else {
-        Unanswered::Unknown(words())
+        TransportError::Unknown(message())
     }
 }
 
@@ -131,12 +131,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_this_machine_and_its_host_are_near() {
-        for near in ["http://localhost:1/", "http://127.0.0.1:8080/", "http://169.254.170.2/x", "http://[::1]/", "http://[fd00:ec2::23]/"] {
-            assert!(is_near(near), "{near}");
+    fn recognises_local_addresses() {
+        for local in ["http://localhost:1/", "http://127.0.0.1:8080/", "http://169.254.170.2/x", "http://[::1]/", "http://[fd00:ec2::23]/"] {
+            assert!(is_local(local), "{local}");
         }
-        for far in ["https://ecs.eu-west-1.amazonaws.com/", "http://169.254.169.254.example.com/", "http://10.0.0.1/", "nonsense"] {
-            assert!(!is_near(far), "{far}");
+        for remote in ["https://ecs.eu-west-1.amazonaws.com/", "http://169.254.169.254.example.com/", "http://10.0.0.1/", "nonsense"] {
+            assert!(!is_local(remote), "{remote}");
         }
     }
 }

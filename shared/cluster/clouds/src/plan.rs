@@ -41,7 +41,7 @@ pub(crate) fn change(work: &Work, at: &ObjectRef, target: &CloudTarget, read: &S
         return Err(why.clone());
     }
     if size == read.size {
-        return Err("it is so already".to_owned());
+        return Err("already in the desired state".to_owned());
     }
     let (low, high) = (read.size_min.unwrap_or(0), read.size_max.unwrap_or(u32::MAX));
     if (low..=high).contains(&size) { Ok(change) } else { Err(format!("{size} is not within its bounds, {low} to {high}")) }
@@ -58,7 +58,7 @@ fn forward(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Cha
             Ok(Change::Size(*replicas))
         }
         Remediation::RolloutRestart => restart(target),
-        other => Err(format!("{} is not possible here; {}", other.kind(), instead(target))),
+        other => Err(format!("{} is not possible here; {}", other.kind(), supported_actions(target))),
     }
 }
 
@@ -66,25 +66,25 @@ fn restart(target: &CloudTarget) -> Result<Change, String> {
     match target {
         CloudTarget::Ecs { .. } | CloudTarget::Asg { .. } => Ok(Change::Restart),
         CloudTarget::AksPool { .. } => {
-            Err(format!("an agent pool is not restarted: restart the workloads on it by their own cluster's API; {}", instead(target)))
+            Err(format!("an agent pool cannot be restarted: restart its workloads through their cluster's API; {}", supported_actions(target)))
         }
         // A restart request has no version condition and does not expire, so nothing could stop a
         // delayed copy of it (docs/clouds.md).
         CloudTarget::Vmss { .. } => Err(format!(
-            "a scale set's restart stops its instances at the same time, and a late copy of it could not be fenced; {}",
-            instead(target)
+            "restarting a scale set stops all instances at once, and a delayed restart request cannot be fenced; {}",
+            supported_actions(target)
         )),
     }
 }
 
-fn instead(target: &CloudTarget) -> &'static str {
+fn supported_actions(target: &CloudTarget) -> &'static str {
     match target {
         CloudTarget::Ecs { .. } => {
-            "possible are scale and rollout_restart; images, memory and CPU are set in the task definition, by its owner"
+            "supported actions: scale and rollout_restart; change images, memory and CPU in the task definition"
         }
-        CloudTarget::Asg { .. } => "possible are scale and rollout_restart; images and sizes are set in the launch template, by its owner",
-        CloudTarget::AksPool { .. } => "possible is scale",
-        CloudTarget::Vmss { .. } => "possible is scale; new instances can be had by scaling out and in again",
+        CloudTarget::Asg { .. } => "supported actions: scale and rollout_restart; change images and instance sizes in the launch template",
+        CloudTarget::AksPool { .. } => "supported action: scale",
+        CloudTarget::Vmss { .. } => "supported action: scale; to replace instances, scale out and then in again",
     }
 }
 
@@ -92,27 +92,27 @@ fn instead(target: &CloudTarget) -> &'static str {
 /// present in this reading.
 fn backward(action: &Action, at: &ObjectRef, receipt: &Receipt, read: &Snapshot) -> Result<Change, String> {
     if action.kind().reversibility() == Reversibility::None {
-        return Err(format!("{} cannot be taken back", action.kind()));
+        return Err(format!("{} cannot be undone", action.kind()));
     }
     if receipt.object != *at {
-        return Err("the receipt is of another object".to_owned());
+        return Err("the receipt belongs to another object".to_owned());
     }
     if !receipt.after.get(ACTION_ID).is_some_and(Value::is_string) || !receipt.after.contains_key(SIZE) {
-        return Err("the receipt bears no stamp, or says nothing of the size".to_owned());
+        return Err("the receipt has no stamp or no size".to_owned());
     }
-    let standing = serde_json::to_value(read).map_err(|e| e.to_string())?;
+    let existing = serde_json::to_value(read).map_err(|e| e.to_string())?;
     for (pointer, left) in &receipt.after {
-        let stands = standing.pointer(pointer).unwrap_or(&Value::Null);
-        if stands != left {
-            return Err(format!("{pointer} was changed since by somebody else: it is {stands}, the act had left {left}"));
+        let actual = existing.pointer(pointer).unwrap_or(&Value::Null);
+        if actual != left {
+            return Err(format!("{pointer} was changed by another writer: it is {actual}, but the action set it to {left}"));
         }
     }
     let size = receipt.before.get(SIZE).and_then(Value::as_u64).and_then(|size| u32::try_from(size).ok());
-    size.map(Change::Size).ok_or_else(|| "the receipt does not say what the size was".to_owned())
+    size.map(Change::Size).ok_or_else(|| "the receipt does not contain the previous size".to_owned())
 }
 
 /// The result of a change. `rollout` is the id of the restart, if known.
-pub(crate) struct Made<'a> {
+pub(crate) struct AppliedChange<'a> {
     pub at: &'a ObjectRef,
     pub entry: &'a EntryId,
     pub before: &'a Snapshot,
@@ -123,8 +123,8 @@ pub(crate) struct Made<'a> {
 }
 
 /// Builds the receipt of a change.
-pub(crate) fn receipt(made: Made<'_>) -> Receipt {
-    let Made { at, entry, before, change, rollout, versions, now } = made;
+pub(crate) fn receipt(made: AppliedChange<'_>) -> Receipt {
+    let AppliedChange { at, entry, before, change, rollout, versions, now } = made;
     let (pointer, was, is) = match change {
         Change::Size(size) => (SIZE, json!(before.size), json!(size)),
         Change::Restart => (ROLLOUT, json!(before.rollout), json!(rollout)),
@@ -142,7 +142,7 @@ pub(crate) fn receipt(made: Made<'_>) -> Receipt {
 /// Returns true if the resource shows the effect of the change. Needed for clouds
 /// without a compare-and-set.
 #[cfg(feature = "aws")]
-pub(crate) fn stands(change: Change, before: &Snapshot, current: &Snapshot) -> bool {
+pub(crate) fn shows_effect(change: Change, before: &Snapshot, current: &Snapshot) -> bool {
     match change {
         Change::Size(size) => current.size == size,
         // A new rollout with another template is a deployment by someone else.
@@ -152,8 +152,8 @@ pub(crate) fn stands(change: Change, before: &Snapshot, current: &Snapshot) -> b
 
 /// Returns a fence that no write of `claim` can pass. The tokens of a scope strictly increase (I2),
 /// so the next claim has at least this token.
-pub(crate) fn above(claim: FencingToken, standing: Option<FencingToken>) -> FencingToken {
-    standing.unwrap_or_default().max(FencingToken(claim.0.saturating_add(1)))
+pub(crate) fn fence_above(claim: FencingToken, existing: Option<FencingToken>) -> FencingToken {
+    existing.unwrap_or_default().max(FencingToken(claim.0.saturating_add(1)))
 }
 
 #[cfg(test)]
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_size_keeps_its_direction_and_its_bounds() {
+    fn scale_checks_direction_and_bounds() {
         assert_eq!(decide(&scale(5, 3), &ecs(), &read()), Ok(Change::Size(5)));
         for (work, word) in [(scale(3, 2), "already"), (scale(2, 1), "not 1"), (scale(11, 3), "bounds")] {
             assert!(decide(&work, &ecs(), &read()).unwrap_err().contains(word), "{work:?}");
@@ -202,19 +202,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_possible_says_what_would_be() {
-        assert!(decide(&act(Remediation::RolloutRestart), &vmss(), &read()).unwrap_err().contains("possible is scale"));
+    fn refusal_lists_supported_actions() {
+        assert!(decide(&act(Remediation::RolloutRestart), &vmss(), &read()).unwrap_err().contains("supported action: scale"));
         let container = Remediation::SetMemoryLimit { container: "c".into(), limit_bytes: 1 };
         assert!(decide(&act(container), &ecs(), &read()).unwrap_err().contains("task definition"));
         assert!(decide(&act(Remediation::Quarantine), &ecs(), &read()).is_err());
     }
 
     #[test]
-    fn an_undo_needs_the_stamp_and_the_size_to_stand() {
+    fn undo_requires_unchanged_stamp_and_size() {
         let at = crate::object::object(&ecs());
         let entry = EntryId::from("act-1");
         let before = read();
-        let made = Made {
+        let made = AppliedChange {
             at: &at,
             entry: &entry,
             before: &before,
@@ -226,24 +226,24 @@ mod tests {
         let receipt = receipt(made);
         let Work::Do { action } = scale(5, 3) else { unreachable!() };
         let undo = |receipt: &Receipt| Work::Undo { action: action.clone(), receipt: receipt.clone() };
-        let standing = Snapshot { size: 5, action_id: Some("act-1".into()), ..read() };
-        assert_eq!(decide(&undo(&receipt), &ecs(), &standing), Ok(Change::Size(3)));
-        for changed in [Snapshot { size: 6, ..standing.clone() }, Snapshot { action_id: None, ..standing.clone() }] {
-            assert!(decide(&undo(&receipt), &ecs(), &changed).unwrap_err().contains("somebody else"));
+        let existing = Snapshot { size: 5, action_id: Some("act-1".into()), ..read() };
+        assert_eq!(decide(&undo(&receipt), &ecs(), &existing), Ok(Change::Size(3)));
+        for changed in [Snapshot { size: 6, ..existing.clone() }, Snapshot { action_id: None, ..existing.clone() }] {
+            assert!(decide(&undo(&receipt), &ecs(), &changed).unwrap_err().contains("another writer"));
         }
         let mut unstamped = receipt.clone();
         unstamped.after.remove(ACTION_ID);
-        assert!(decide(&undo(&unstamped), &ecs(), &standing).is_err());
+        assert!(decide(&undo(&unstamped), &ecs(), &existing).is_err());
         let other = Receipt { object: ObjectRef::default(), ..receipt };
-        assert!(decide(&undo(&other), &ecs(), &standing).is_err());
+        assert!(decide(&undo(&other), &ecs(), &existing).is_err());
     }
 
     #[cfg(feature = "aws")]
     #[test]
-    fn a_restart_of_another_template_is_not_ours() {
+    fn rollout_with_other_template_is_not_our_restart() {
         let after = Snapshot { rollout: Some("d2".into()), ..read() };
-        assert!(stands(Change::Restart, &read(), &after));
-        assert!(!stands(Change::Restart, &read(), &read()));
-        assert!(!stands(Change::Restart, &read(), &Snapshot { template: Some("t2".into()), ..after }));
+        assert!(shows_effect(Change::Restart, &read(), &after));
+        assert!(!shows_effect(Change::Restart, &read(), &read()));
+        assert!(!shows_effect(Change::Restart, &read(), &Snapshot { template: Some("t2".into()), ..after }));
     }
 }

@@ -44,7 +44,7 @@ impl ClusterReader for CloudReader {
         reserved: &BTreeMap<EntryId, u32>,
         _targets: &BTreeSet<ServiceId>,
     ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
-        let reads = futures::stream::iter(self.executor.places()).map(|(service, place)| async move { (service, place.snapshot().await) });
+        let reads = futures::stream::iter(self.executor.backends()).map(|(service, backend)| async move { (service, backend.snapshot().await) });
         let mut ends: Vec<(ServiceId, PortResult<Option<Snapshot>>)> = reads.buffer_unordered(self.executor.parallel()).collect().await;
         ends.sort_by(|a, b| a.0.cmp(&b.0));
         let mut services = Vec::with_capacity(ends.len());
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_is_others_doing_but_for_what_is_reserved() {
+    fn attributes_unreserved_disruption_to_others() {
         let snapshot = Snapshot {
             size: 10,
             running: Some(7),
@@ -106,6 +106,6 @@ mod tests {
             assert_eq!((facts.ready, facts.desired, facts.disrupted_by_others, facts.foreign_rollout), (7, 10, others, foreign));
         }
         let idle = Snapshot { size: 4, ..Snapshot::default() };
-        assert_eq!(facts(&idle, &BTreeMap::new()).ready, 4, "a cloud that does not count");
+        assert_eq!(facts(&idle, &BTreeMap::new()).ready, 4, "the cloud does not report running instances");
     }
 }

@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_is_too_long_is_no_secret() {
+    async fn rejects_oversized_file() {
         let dir = tempfile::tempdir().unwrap();
         let (good, long) = (dir.path().join("good"), dir.path().join("long"));
         std::fs::write(&good, "\u{feff}abc\r\n").unwrap();

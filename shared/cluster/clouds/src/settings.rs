@@ -9,15 +9,15 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CloudSettings {
-    /// Where each service runs, by `NAMESPACE/NAME` of the service. A place belongs to one service only.
+    /// The cloud resource of each service, keyed by the service's `NAMESPACE/NAME`. Two services cannot share a resource.
     pub targets: BTreeMap<String, CloudTarget>,
-    /// How AWS is reached.
+    /// Connection settings for AWS.
     pub aws: AwsSettings,
-    /// How Azure is reached.
+    /// Connection settings for Azure.
     pub azure: AzureSettings,
     /// Deadline of one request, in ms.
     pub timeout_ms: u64,
-    /// Deadline of one act with all of its requests, in ms: no longer than `timing.write_timeout`.
+    /// Deadline of one action, including all of its requests, in ms. At most `timing.write_timeout`.
     pub write_timeout_ms: u64,
     /// How many targets are fenced at the same time, 1 to 32.
     pub parallel: usize,
@@ -36,13 +36,13 @@ impl Default for CloudSettings {
     }
 }
 
-/// One place where a service runs.
+/// The cloud resource that runs a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum CloudTarget {
     /// A service of AWS Elastic Container Service.
     Ecs {
-        /// Such as `eu-west-1`.
+        /// AWS region, such as `eu-west-1`.
         region: String,
         /// Name of the ECS cluster.
         cluster: String,
@@ -51,7 +51,7 @@ pub enum CloudTarget {
     },
     /// An EC2 Auto Scaling group.
     Asg {
-        /// Such as `eu-west-1`.
+        /// AWS region, such as `eu-west-1`.
         region: String,
         /// Name of the group.
         group: String,
@@ -78,21 +78,19 @@ pub enum CloudTarget {
     },
 }
 
-/// How AWS is reached.
+/// Connection settings for AWS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AwsSettings {
     /// Where the credentials come from.
     pub credentials: AwsCredentialsFrom,
-    /// For how long AWS takes a request after the time in its signature, in s. AWS says five minutes; some of its services say fifteen in
-    /// their errors. Until this has passed, a fence is not confirmed. 300 to 3600.
+    /// How long AWS accepts a request after it was signed, in seconds (300 to 3600). AWS documents five minutes, but error messages of some services state fifteen. Picket confirms a fence only after this time has passed.
     pub signature_life_s: u64,
-    /// For how long a proof or a fence waits within one call for signatures to expire, in s. 0 gives the caller its turn back at once.
+    /// How long one proof or fence call waits for signatures to expire, in seconds. With 0, the call returns immediately.
     pub patience_s: u64,
-    /// Of an instance refresh: the share of the group that stays healthy, in percent, 75 to 100: a quarter of
-    /// the instances is reserved for a restart.
+    /// Percentage of the group that stays healthy during an instance refresh. Must be 75 to 100, because Picket reserves a quarter of the instances for a restart.
     pub min_healthy_percentage: u8,
-    /// Other addresses than AWS's own.
+    /// Overrides for the AWS endpoints.
     pub endpoints: AwsEndpoints,
 }
 
@@ -112,26 +110,26 @@ impl Default for AwsSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AwsCredentialsFrom {
-    /// The first of these that the environment names: keys, web identity, the container's endpoint; else the instance's.
+    /// Uses the first source that the environment provides: access keys, web identity, or the container endpoint. Falls back to instance metadata.
     #[default]
     Automatic,
     /// `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`.
     Environment,
     /// A profile of a shared credentials file. It is read again when its keys are refused.
     File {
-        /// The file.
+        /// Path of the credentials file.
         path: PathBuf,
-        /// The section.
+        /// Name of the profile.
         #[serde(default = "default_profile")]
         profile: String,
     },
     /// STS AssumeRoleWithWebIdentity with a token that is kept in a file, as on EKS.
     WebIdentity {
-        /// The role.
+        /// ARN of the role to assume.
         role_arn: String,
         /// The token's file; read at every refresh.
         token_file: PathBuf,
-        /// Region whose STS is asked.
+        /// Region of the STS endpoint.
         region: String,
     },
     /// The endpoint that ECS and EKS Pod Identity give a container (`AWS_CONTAINER_CREDENTIALS_*`).
@@ -144,27 +142,27 @@ fn default_profile() -> String {
     "default".to_owned()
 }
 
-/// Addresses of AWS. `{region}` is filled in.
+/// AWS endpoints. Picket replaces `{region}` with the region.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AwsEndpoints {
-    /// `https://ecs.{region}.amazonaws.com`.
+    /// Defaults to `https://ecs.{region}.amazonaws.com`.
     pub ecs: Option<String>,
-    /// `https://autoscaling.{region}.amazonaws.com`.
+    /// Defaults to `https://autoscaling.{region}.amazonaws.com`.
     pub autoscaling: Option<String>,
-    /// `https://sts.{region}.amazonaws.com`.
+    /// Defaults to `https://sts.{region}.amazonaws.com`.
     pub sts: Option<String>,
-    /// `http://169.254.169.254`.
+    /// Defaults to `http://169.254.169.254`.
     pub instance_metadata: Option<String>,
 }
 
-/// How Azure is reached.
+/// Connection settings for Azure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AzureSettings {
     /// Where the credentials come from.
     pub credentials: AzureCredentialsFrom,
-    /// Other addresses than those of the public cloud.
+    /// Overrides for the endpoints of the public Azure cloud.
     pub endpoints: AzureEndpoints,
 }
 
@@ -172,7 +170,7 @@ pub struct AzureSettings {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AzureCredentialsFrom {
-    /// A federated token in a file is exchanged, as with AKS workload identity.
+    /// Exchanges a federated token from a file for an access token, as AKS workload identity does.
     WorkloadIdentity {
         /// Tenant id.
         tenant: String,
@@ -192,7 +190,7 @@ pub enum AzureCredentialsFrom {
     },
     /// The managed identity of the machine.
     ManagedIdentity {
-        /// Client id, where the machine has more than one identity.
+        /// Client id; needed if the machine has more than one identity.
         #[serde(default)]
         client: Option<String>,
     },
@@ -204,11 +202,11 @@ impl Default for AzureCredentialsFrom {
     }
 }
 
-/// Addresses of Azure.
+/// Azure endpoints.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AzureEndpoints {
-    /// The resource manager.
+    /// URL of the Azure Resource Manager.
     pub management: String,
     /// The login endpoint.
     pub login: String,

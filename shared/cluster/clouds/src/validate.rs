@@ -1,7 +1,7 @@
 //! Validates all settings that become part of an address or a request.
 
 use crate::error::CloudError;
-use crate::http::is_near;
+use crate::http::is_local;
 use crate::settings::{CloudSettings, CloudTarget};
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ const TARGETS_MAX: usize = 500;
 
 impl CloudSettings {
     /// Returns true if any needed address is not local.
-    pub(crate) fn reaches_far(&self) -> bool {
-        let near = |url: &str| url.starts_with("http:") && is_near(url);
+    pub(crate) fn needs_remote_host(&self) -> bool {
+        let local = |url: &str| url.starts_with("http:") && is_local(url);
         let (aws, azure) = (&self.aws.endpoints, &self.azure.endpoints);
-        let all_aws = [&aws.ecs, &aws.autoscaling, &aws.sts].iter().all(|url| url.as_deref().is_some_and(near));
-        let all_azure = near(&azure.management) && near(&azure.login);
+        let all_aws = [&aws.ecs, &aws.autoscaling, &aws.sts].iter().all(|url| url.as_deref().is_some_and(local));
+        let all_azure = local(&azure.management) && local(&azure.login);
         self.targets.values().any(|target| match target {
             CloudTarget::Ecs { .. } | CloudTarget::Asg { .. } => !all_aws,
             CloudTarget::AksPool { .. } | CloudTarget::Vmss { .. } => !all_azure,
@@ -48,7 +48,7 @@ impl CloudSettings {
             }
             target.validate().map_err(|why| CloudError::new(&what, why))?;
             if let Some(other) = places.insert(target, service) {
-                return Err(CloudError::new(what, format!("{other} runs at the same place; a place belongs to one service")));
+                return Err(CloudError::new(what, format!("{other} has the same target; two services cannot share one")));
             }
         }
         let aws = &self.aws.endpoints;
@@ -68,7 +68,7 @@ impl CloudSettings {
 impl CloudTarget {
     fn validate(&self) -> Result<(), String> {
         let is = |what: &str, text: &str, max: usize, also: &str| {
-            if is_name(text, max, also) { Ok(()) } else { Err(format!("`{text}` is no {what}")) }
+            if is_name(text, max, also) { Ok(()) } else { Err(format!("`{text}` is not a valid {what}")) }
         };
         match self {
             Self::Ecs { region, cluster, service } => {
@@ -79,7 +79,7 @@ impl CloudTarget {
             Self::Asg { region, group } => {
                 is("region", region, 32, "-")?;
                 let fits = !group.is_empty() && group.len() <= 255 && group.chars().all(|c| matches!(c, ' '..='~') && c != ':');
-                if fits { Ok(()) } else { Err(format!("`{}` is no name of an Auto Scaling group", crate::error::words(group))) }
+                if fits { Ok(()) } else { Err(format!("`{}` is not a valid Auto Scaling group name", crate::error::sanitize(group))) }
             }
             Self::AksPool { subscription, resource_group, cluster, pool } => {
                 is("subscription id", subscription, 36, "-")?;
@@ -108,7 +108,7 @@ fn is_name(text: &str, max: usize, also: &str) -> bool {
 fn address(what: &str, text: &str) -> Result<(), CloudError> {
     let url = reqwest::Url::parse(&text.replace("{region}", "region")).map_err(|e| CloudError::new(what, format!("`{text}`: {e}")))?;
     let plain = url.query().is_none() && url.fragment().is_none() && url.username().is_empty() && url.password().is_none();
-    let safe = url.scheme() == "https" || url.scheme() == "http" && is_near(text);
+    let safe = url.scheme() == "https" || url.scheme() == "http" && is_local(text);
     if plain && safe { Ok(()) } else { Err(CloudError::new(what, "expected https://HOST[:PORT]; http only on this machine")) }
 }
 
@@ -135,7 +135,7 @@ azure:
     }
 
     #[test]
-    fn a_whole_configuration_is_read() {
+    fn parses_full_configuration() {
         let settings = read(WHOLE).unwrap();
         assert_eq!(settings.targets.len(), 4);
         assert_eq!(settings.aws.signature_life_s, 900);
@@ -144,13 +144,13 @@ azure:
     }
 
     #[test]
-    fn what_does_not_belong_is_refused() {
+    fn rejects_invalid_settings() {
         for (bad, word) in [
             ("tragets: {}", "tragets"),
             ("targets: {cart: {asg: {region: r, group: g}}}", "NAMESPACE/NAME"),
             ("targets: {a/b: {ecs: {region: 'r.evil.com/', cluster: c, service: s}}}", "region"),
             ("targets: {a/b: {vmss: {subscription: s, resource_group: .., name: n}}}", "resource group"),
-            ("targets: {a/b: {asg: {region: r, group: g}}, a/c: {asg: {region: r, group: g}}}", "same place"),
+            ("targets: {a/b: {asg: {region: r, group: g}}, a/c: {asg: {region: r, group: g}}}", "same target"),
             ("aws: {signature_life_s: 10}", "signature_life_s"),
             ("aws: {endpoints: {ecs: 'http://ecs.example.com'}}", "https"),
             ("azure: {endpoints: {management: 'https://user@example.com'}}", "https"),

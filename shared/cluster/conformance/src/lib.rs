@@ -1,9 +1,7 @@
 //! Tests that every executor must pass, whether it writes to the API of a cluster, a git repository
 //! or a cloud.
 //!
-//! A sink is a target with one action that can be carried out there. The suite carries out the
-//! action, loses answers and lets others interfere. After every step it uses a new executor, as
-//! after a crash. It checks the result in the sink itself, and never asks the executor.
+//! A [`Sink`] is a target with one action that can be carried out there. The suite executes the action, drops responses and simulates other writers. After every step it uses a new executor, as after a crash. It checks the result in the sink itself and never relies on the executor.
 
 mod claimed;
 mod effects;
@@ -35,13 +33,13 @@ pub trait Sink: Send + Sync {
 
     /// Returns the fields that the action would change, without fencing stamps. An equal value
     /// means that nothing relevant has changed.
-    fn stands(&self) -> impl Future<Output = Value> + Send;
+    fn state(&self) -> impl Future<Output = Value> + Send;
 
     /// Returns the number of relevant changes so far by any client. Stamps and fences do not count.
     fn changes(&self) -> impl Future<Output = u64> + Send;
 
     /// Changes the fields of the action to a third value, as another writer would.
-    fn somebody_else_changes_it(&self) -> impl Future<Output = ()> + Send;
+    fn change_externally(&self) -> impl Future<Output = ()> + Send;
 }
 
 /// Runs the whole suite, each test in its own sink.
@@ -51,13 +49,13 @@ pub trait Sink: Send + Sync {
 pub async fn all<S: Sink, F: Future<Output = S> + Send>(make: impl Fn() -> F) {
     effects::preparing_changes_nothing(&make().await).await;
     effects::happens_once(&make().await).await;
-    effects::what_is_so_already_is_refused(&make().await).await;
-    effects::what_changed_since_is_left_alone(&make().await).await;
-    proofs::a_lost_answer_is_proven_an_effect(&make().await).await;
-    proofs::what_was_never_sent_is_not_called_an_effect(&make().await).await;
-    proofs::somebody_elses_change_is_no_effect_of_ours(&make().await).await;
+    effects::rejects_no_op(&make().await).await;
+    effects::conflicts_with_concurrent_change(&make().await).await;
+    proofs::proves_effect_after_lost_response(&make().await).await;
+    proofs::unsent_write_is_not_an_effect(&make().await).await;
+    proofs::external_change_is_not_an_effect(&make().await).await;
     undo::restores(&make().await).await;
-    undo::leaves_alone_what_others_changed_since(&make().await).await;
-    fences::turn_lower_tokens_away(&make().await).await;
-    fences::of_everything_turn_lower_tokens_away(&make().await).await;
+    undo::refuses_after_external_change(&make().await).await;
+    fences::fence_rejects_lower_tokens(&make().await).await;
+    fences::fence_all_rejects_lower_tokens(&make().await).await;
 }

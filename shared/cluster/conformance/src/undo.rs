@@ -8,9 +8,9 @@ use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 
-async fn done<S: Sink>(sink: &S) -> Receipt {
-    let before = sink.executor().prepare(&sink.act()).await.expect("the act can be done");
-    sink.executor().execute(&claimed("act-1", &sink.act(), 7), &before, NOW).await.expect("nothing stands in its way")
+async fn apply<S: Sink>(sink: &S) -> Receipt {
+    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
+    sink.executor().execute(&claimed("act-1", &sink.act(), 7), &before, NOW).await.expect("execute succeeds")
 }
 
 fn undo<S: Sink>(sink: &S, receipt: Receipt) -> Work {
@@ -18,30 +18,30 @@ fn undo<S: Sink>(sink: &S, receipt: Receipt) -> Work {
 }
 
 pub(crate) async fn restores<S: Sink>(sink: &S) {
-    let untouched = sink.stands().await;
-    let undo = undo(sink, done(sink).await);
+    let untouched = sink.state().await;
+    let undo = undo(sink, apply(sink).await);
     let prepared = sink.executor().prepare(&undo).await;
     if sink.act().action().kind().reversibility() == Reversibility::None {
-        assert!(matches!(prepared, Err(PortError::Refused { .. })), "it cannot be taken back: {prepared:?}");
+        assert!(matches!(prepared, Err(PortError::Refused { .. })), "it cannot be undone: {prepared:?}");
         return;
     }
-    let before = prepared.expect("the act still stands");
-    sink.executor().execute(&claimed("act-2", &undo, 8), &before, NOW).await.expect("nothing stands in its way");
-    assert_eq!(sink.stands().await, untouched);
-    let proof = sink.executor().prove(&"act-2".into(), FencingToken(8), &undo, &before, NOW).await.expect("the sink answers");
+    let before = prepared.expect("the action's changes are still in place");
+    sink.executor().execute(&claimed("act-2", &undo, 8), &before, NOW).await.expect("execute succeeds");
+    assert_eq!(sink.state().await, untouched);
+    let proof = sink.executor().prove(&"act-2".into(), FencingToken(8), &undo, &before, NOW).await.expect("prove succeeds");
     assert!(matches!(proof, Proof::Effect(_)), "{proof:?}");
     let twice = sink.executor().prepare(&undo).await;
-    assert!(matches!(twice, Err(PortError::Refused { .. })), "it was taken back already: {twice:?}");
+    assert!(matches!(twice, Err(PortError::Refused { .. })), "it was already undone: {twice:?}");
 }
 
-pub(crate) async fn leaves_alone_what_others_changed_since<S: Sink>(sink: &S) {
+pub(crate) async fn refuses_after_external_change<S: Sink>(sink: &S) {
     if sink.act().action().kind().reversibility() == Reversibility::None {
         return;
     }
-    let undo = undo(sink, done(sink).await);
-    sink.somebody_else_changes_it().await;
-    let theirs = sink.stands().await;
+    let undo = undo(sink, apply(sink).await);
+    sink.change_externally().await;
+    let theirs = sink.state().await;
     let answer = sink.executor().prepare(&undo).await;
     assert!(matches!(answer, Err(PortError::Refused { .. })), "{answer:?}");
-    assert_eq!(sink.stands().await, theirs);
+    assert_eq!(sink.state().await, theirs);
 }

@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Maximum size of a response. An Argo CD Application with many resources has some hundred KiB.
-const ANSWER_MAX_BYTES: usize = 8 << 20;
+const RESPONSE_MAX_BYTES: usize = 8 << 20;
 /// Maximum length of a server's message in an error.
-const WORDS_MAX: usize = 300;
+const MESSAGE_CHARS_MAX: usize = 300;
 
 /// How the token is sent.
 #[derive(Copy, Clone, Debug)]
@@ -51,12 +51,12 @@ impl Api {
             builder = builder.no_proxy();
         }
         if !ca_file.is_empty() {
-            // Bundles have comments in any encoding.
+            // CA bundles may contain comments in any encoding.
             let pem = picket_token_file::read_text(ca_file).map(String::into_bytes).or_else(|_| std::fs::read(ca_file));
             let pem = pem.map_err(|e| format!("{ca_file}: cannot be read: {e}"))?;
             let roots = reqwest::Certificate::from_pem_bundle(&pem).map_err(|e| format!("{ca_file}: {e}"))?;
             if roots.is_empty() {
-                return Err(format!("{ca_file}: it holds no certificate"));
+                return Err(format!("{ca_file}: it contains no certificate"));
             }
             builder = builder.tls_certs_only(roots);
         }
@@ -69,7 +69,7 @@ impl Api {
         let mut url = self.base.clone();
         match url.path_segments_mut() {
             Ok(mut segments) => drop(segments.pop_if_empty().extend(steps)),
-            Err(()) => return Err(self.refused("its address takes no path")),
+            Err(()) => return Err(self.refused("its address is not a valid base URL")),
         }
         Ok(url)
     }
@@ -94,28 +94,28 @@ impl Api {
         for (name, value) in headers {
             request.headers_mut().insert(*name, reqwest::header::HeaderValue::from_static(value));
         }
-        let answer = self.http.execute(request).await.map_err(|e| self.unanswered(&e, is_write))?;
+        let answer = self.http.execute(request).await.map_err(|e| self.transport_error(&e, is_write))?;
         let status = answer.status();
         let body = self.body(answer, is_write).await?;
         if status.is_success() {
-            return serde_json::from_slice(&body).map_err(|_| self.unavailable("its answer is no JSON"));
+            return serde_json::from_slice(&body).map_err(|_| self.unavailable("the response is not JSON"));
         }
-        Err(self.by_status(status, &words(&body), is_write))
+        Err(self.by_status(status, &error_message(&body), is_write))
     }
 
     async fn token(&self) -> PortResult<String> {
         let file = &self.token_file;
         let bytes = tokio::fs::read(file).await.map_err(|e| self.refused(&format!("{}: cannot be read: {e}", file.display())))?;
         let text = picket_token_file::text::decode(&bytes).map_err(|e| self.refused(&format!("{}: {e}", file.display())))?;
-        let token = picket_token_file::word(&text).ok_or_else(|| self.refused(&format!("{}: it holds no token", file.display())))?;
+        let token = picket_token_file::word(&text).ok_or_else(|| self.refused(&format!("{}: it contains no token", file.display())))?;
         Ok(token.to_owned())
     }
 
     async fn body(&self, mut answer: reqwest::Response, is_write: bool) -> PortResult<Vec<u8>> {
         let mut body = Vec::new();
-        while let Some(chunk) = answer.chunk().await.map_err(|e| self.unanswered(&e, is_write))? {
-            if body.len() + chunk.len() > ANSWER_MAX_BYTES {
-                return Err(self.refused("its answer is larger than 8 MiB"));
+        while let Some(chunk) = answer.chunk().await.map_err(|e| self.transport_error(&e, is_write))? {
+            if body.len() + chunk.len() > RESPONSE_MAX_BYTES {
+                return Err(self.refused("the response is larger than 8 MiB"));
             }
             body.extend_from_slice(&chunk);
         }
@@ -125,8 +125,8 @@ impl Api {
     fn by_status(&self, status: StatusCode, words: &str, is_write: bool) -> PortError {
         let why = format!("{status}: {words}");
         match status.as_u16() {
-            404 => PortError::NotFound { what: format!("what was asked of {}", self.what) },
-            409 => PortError::Conflict { what: format!("what was asked of {}", self.what) },
+            404 => PortError::NotFound { what: format!("the requested resource in {}", self.what) },
+            409 => PortError::Conflict { what: format!("the requested resource in {}", self.what) },
             408 | 425 | 429 => self.unavailable(&why),
             500.. if is_write => PortError::Timeout { what: format!("{} ({why})", self.what) },
             500.. => self.unavailable(&why),
@@ -134,11 +134,11 @@ impl Api {
         }
     }
 
-    fn unanswered(&self, error: &reqwest::Error, is_write: bool) -> PortError {
+    fn transport_error(&self, error: &reqwest::Error, is_write: bool) -> PortError {
         if is_write && !error.is_connect() {
             return PortError::Timeout { what: self.what.to_owned() };
         }
-        let why = if error.is_timeout() { "no answer within its deadline" } else { "no connection" };
+        let why = if error.is_timeout() { "the request timed out" } else { "no connection" };
         self.unavailable(why)
     }
 
@@ -155,13 +155,13 @@ impl Api {
 
 /// Extracts the server's error message, shortened and without control characters. All supported
 /// servers return JSON with `message` or `error`.
-fn words(body: &[u8]) -> String {
+fn error_message(body: &[u8]) -> String {
     let json: Value = serde_json::from_slice(body).unwrap_or_default();
     let text = ["message", "error"].iter().find_map(|key| json.get(key)).map_or_else(
         || String::from_utf8_lossy(body).into_owned(),
         |value| value.as_str().map_or_else(|| value.to_string(), ToOwned::to_owned),
     );
-    text.chars().filter(|c| !c.is_control()).take(WORDS_MAX).collect()
+    text.chars().filter(|c| !c.is_control()).take(MESSAGE_CHARS_MAX).collect()
 }
 
 /// Returns a text field of a response, or an empty text.

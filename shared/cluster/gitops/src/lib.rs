@@ -10,7 +10,7 @@ mod forge;
 mod git;
 mod http;
 mod manifest;
-mod place;
+mod location;
 mod plan;
 mod pointer;
 mod proof;
@@ -23,5 +23,5 @@ mod yaml;
 
 pub use delivery::{ArgoCd, Controller, Delivery, DeliveryController, DeliveryWatch, Flux, ManagedBy, managed_by};
 pub use executor::{Clock, GitOpsError, GitOpsExecutor};
-pub use routed::{Routed, Routes, is_want_of_rights};
+pub use routed::{Routed, Routes, is_permission_error};
 pub use settings::{ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsProblem, GitOpsSettings, Route};

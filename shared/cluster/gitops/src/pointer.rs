@@ -17,7 +17,7 @@ pub(crate) fn step(key: &str) -> String {
 }
 
 /// Returns the values at the pointers.
-pub(crate) fn standing<'a>(object: &Value, pointers: impl IntoIterator<Item = &'a String>) -> Fields {
+pub(crate) fn values_at<'a>(object: &Value, pointers: impl IntoIterator<Item = &'a String>) -> Fields {
     let at = |pointer: &String| object.pointer(pointer).cloned().unwrap_or(Value::Null);
     pointers.into_iter().map(|pointer| (pointer.clone(), at(pointer))).collect()
 }
@@ -68,12 +68,12 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn fields_are_set_and_removed_with_what_they_leave_empty() {
+    fn sets_fields_and_prunes_empty_maps() {
         let mut object = json!({"spec": {"list": [{"name": "a"}]}});
         set(&mut object, "/spec/list/0/limits/memory", &json!("1Gi")).unwrap();
         set(&mut object, "/a~1b", &json!(1)).unwrap();
         assert_eq!(object, json!({"spec": {"list": [{"name": "a", "limits": {"memory": "1Gi"}}]}, "a/b": 1}));
-        assert_eq!(standing(&object, [&"/a~1b".to_owned()])["/a~1b"], 1);
+        assert_eq!(values_at(&object, [&"/a~1b".to_owned()])["/a~1b"], 1);
         set(&mut object, "/spec/list/0/limits/memory", &Value::Null).unwrap();
         assert_eq!(object, json!({"spec": {"list": [{"name": "a"}]}, "a/b": 1}));
         assert!(set(&mut object, "/spec/list/7/x", &json!(1)).is_none());

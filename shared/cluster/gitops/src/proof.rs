@@ -6,8 +6,8 @@
 //! commit can no longer land.
 
 use crate::git::{Commit, Query};
-use crate::place::Place;
-use crate::plan::{self, Planned, Reading};
+use crate::location::Location;
+use crate::plan::{self, Plan, Reading};
 use crate::trailer;
 use picket_core::ids::EntryId;
 use picket_core::ports::{Before, PortError, PortResult};
@@ -30,71 +30,71 @@ pub(crate) struct Claim<'a> {
 }
 
 /// What the branch shows.
-pub(crate) enum Seen {
+pub(crate) enum BranchState {
     /// The claim's commit is on the branch.
     Landed {
         /// The id of that commit.
         commit: String,
-        planned: Planned,
+        planned: Plan,
     },
     /// The branch is still at the commit that was read.
     Unmoved,
     /// The branch has moved, and the claim's commit can no longer land.
-    NeverWill,
+    Superseded,
     /// Neither effect nor absence can be proven.
     CannotTell(String),
 }
 
 /// Reads the branch and searches for the claim's commit.
-pub(crate) async fn look(place: &Place, claim: &Claim<'_>) -> PortResult<Seen> {
+pub(crate) async fn inspect(location: &Location, claim: &Claim<'_>) -> PortResult<BranchState> {
     let read = claim.before.resource_version.as_str();
-    let head = match place.head().await {
+    let head = match location.head().await {
         Ok(head) => head,
-        Err(PortError::NotFound { what }) => return Ok(Seen::CannotTell(format!("{what} does not exist any more"))),
+        Err(PortError::NotFound { what }) => return Ok(BranchState::CannotTell(format!("{what} does not exist any more"))),
         Err(error) => return Err(error),
     };
     if head == read {
-        return Ok(Seen::Unmoved);
+        return Ok(BranchState::Unmoved);
     }
-    if !place.mirror.is_ancestor(read, &head).await? {
-        return Ok(Seen::CannotTell(format!("the history of {} was rewritten since", place.mirror.name())));
+    if !location.mirror.is_ancestor(read, &head).await? {
+        return Ok(BranchState::CannotTell(format!("the history of {} was rewritten since", location.mirror.name())));
     }
-    let holding = trailer::action_id(claim.entry).map_err(|why| crate::reading::refused(&claim.before.object, &why))?;
+    let containing = trailer::action_id(claim.entry).map_err(|why| crate::reading::refused(&claim.before.object, &why))?;
     let query = Query {
         until: &head,
         since: Some(read),
-        holding: Some(&holding),
+        containing: Some(&containing),
         path: None,
         max: COMMITS_MAX,
-        allowed_signers: place.allowed_signers(),
+        allowed_signers: location.allowed_signers(),
     };
-    let commits = place.mirror.commits(query).await?;
-    let bears = |commit: &&Commit| trailer::read(&commit.message).action_id.as_deref() == Some(claim.entry.as_str());
-    let bearing: Vec<_> = commits.iter().filter(bears).collect();
-    for commit in &bearing {
-        if let Some(planned) = is_its_own(place, claim, commit).await? {
-            return Ok(Seen::Landed { commit: commit.id.clone(), planned });
+    let commits = location.mirror.commits(query).await?;
+    let has_entry_id = |commit: &&Commit| trailer::read(&commit.message).action_id.as_deref() == Some(claim.entry.as_str());
+    let candidates: Vec<_> = commits.iter().filter(has_entry_id).collect();
+    for commit in &candidates {
+        if let Some(planned) = verify_commit(location, claim, commit).await? {
+            return Ok(BranchState::Landed { commit: commit.id.clone(), planned });
         }
     }
-    Ok(match bearing.first() {
-        None => Seen::NeverWill,
-        Some(other) => Seen::CannotTell(format!("{} bears the entry, and is not the commit that picket would have made", other.id)),
+    Ok(match candidates.first() {
+        None => BranchState::Superseded,
+        Some(other) => BranchState::CannotTell(format!("{} has the entry's id but is not the commit that Picket would have created", other.id)),
     })
 }
 
 /// Returns the planned changes if the commit is what the claim would have created: the same
 /// parents, tree and trailers, committed by Picket. Only the date may differ.
-async fn is_its_own(place: &Place, claim: &Claim<'_>, commit: &Commit) -> PortResult<Option<Planned>> {
+async fn verify_commit(location: &Location, claim: &Claim<'_>, commit: &Commit) -> PortResult<Option<Plan>> {
     let merged = claim.reading.request.iter().map(|request| request.commit.as_str());
     let parents: Vec<&str> = std::iter::once(claim.before.resource_version.as_str()).chain(merged).collect();
     let scope = Scope::of(&claim.work.action().service);
     let trailers = trailer::read(&commit.message);
-    if commit.parents != parents || !place.is_ours(commit) || trailers.tokens != [(scope, claim.token)] {
+    if commit.parents != parents || !location.is_ours(commit) || trailers.tokens != [(scope, claim.token)] {
         return Ok(None);
     }
     let at = Timestamp(commit.at_s.saturating_mul(1000));
     let Ok(planned) = plan::plan(claim.work, claim.reading, at) else { return Ok(None) };
-    let tree = place.mirror.tree(&claim.before.resource_version, &planned.changes).await?;
+    let tree = location.mirror.tree(&claim.before.resource_version, &planned.changes).await?;
     Ok((tree == commit.tree).then_some(planned))
 }
 
@@ -103,12 +103,12 @@ async fn is_its_own(place: &Place, claim: &Claim<'_>, commit: &Commit) -> PortRe
 ///
 /// One more than the token is enough: the tokens of a scope strictly increase (I2), so the next
 /// claim has at least this token.
-pub(crate) async fn fence(place: &Place, claim: &Claim<'_>, now: Timestamp) -> PortResult<()> {
+pub(crate) async fn fence(location: &Location, claim: &Claim<'_>, now: Timestamp) -> PortResult<()> {
     let above = FencingToken(claim.token.0.saturating_add(1)).max(claim.before.token.unwrap_or_default());
     let message = trailer::fence(&[(Scope::of(&claim.work.action().service), above)]);
-    match place.add(&claim.before.resource_version, None, &[], &message, now).await {
-        // The next look shows whether the fence landed.
-        Err(PortError::Timeout { what }) => Err(PortError::Unavailable { what, why: "it did not answer within its deadline".to_owned() }),
+    match location.commit_and_push(&claim.before.resource_version, None, &[], &message, now).await {
+        // The next read shows whether the fence landed.
+        Err(PortError::Timeout { what }) => Err(PortError::Unavailable { what, why: "the push timed out".to_owned() }),
         done => done.map(drop),
     }
 }

@@ -35,7 +35,7 @@ impl Routes {
 /// Returns true if the Kubernetes executor was refused for missing permissions, either by its own
 /// check or by the API server (403).
 #[must_use]
-pub fn is_want_of_rights(error: &PortError) -> bool {
+pub fn is_permission_error(error: &PortError) -> bool {
     let PortError::Refused { why, .. } = error else { return false };
     let refusals = ["credentials do not allow", "is forbidden:", "cannot get", "cannot list", "cannot patch", "cannot create"];
     refusals.iter().any(|words| why.contains(words))
@@ -48,14 +48,14 @@ pub struct Routed<D, G> {
     direct: D,
     git: G,
     routes: Routes,
-    wants_rights: fn(&PortError) -> bool,
+    is_forbidden: fn(&PortError) -> bool,
 }
 
 impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
-    /// `wants_rights` must return true for errors caused by missing permissions.
-    /// [`is_want_of_rights`] does this for the Kubernetes executor.
-    pub const fn new(direct: D, git: G, routes: Routes, wants_rights: fn(&PortError) -> bool) -> Self {
-        Self { direct, git, routes, wants_rights }
+    /// `is_forbidden` must return true for errors caused by missing permissions.
+    /// [`is_permission_error`] does this for the Kubernetes executor.
+    pub const fn new(direct: D, git: G, routes: Routes, is_forbidden: fn(&PortError) -> bool) -> Self {
+        Self { direct, git, routes, is_forbidden }
     }
 
     /// Returns the Kubernetes executor.
@@ -72,16 +72,16 @@ impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
     /// would revert the write.
     async fn fall_back(&self, work: &Work) -> PortResult<Before> {
         let why = match self.direct.prepare(work).await {
-            Err(error) if (self.wants_rights)(&error) => error.to_string(),
+            Err(error) if (self.is_forbidden)(&error) => error.to_string(),
             Ok(before) => match before.content.get("target").and_then(managed_by) {
-                Some(controller) => format!("{controller} would take a direct write back"),
+                Some(controller) => format!("{controller} would revert a direct write"),
                 None => return Ok(before),
             },
             Err(error) => return Err(error),
         };
-        tracing::info!(%why, "the act goes to git");
+        tracing::info!(%why, "routing the action through git");
         self.git.prepare(work).await.map_err(|error| match error {
-            PortError::Refused { what, why: no } => PortError::Refused { what, why: format!("{no} (and not directly: {why})") },
+            PortError::Refused { what, why: no } => PortError::Refused { what, why: format!("{no} (a direct write is not possible either: {why})") },
             other => other,
         })
     }
@@ -128,7 +128,7 @@ impl<D: RemediationExecutor, G: RemediationExecutor> RemediationExecutor for Rou
             (Work::Do { .. }, Some(_)) => {
                 self.git.fence(work, token).await?;
                 match self.direct.fence(work, token).await {
-                    Err(error) if (self.wants_rights)(&error) => Ok(()),
+                    Err(error) if (self.is_forbidden)(&error) => Ok(()),
                     done => done,
                 }
             }

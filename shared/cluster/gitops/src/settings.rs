@@ -8,24 +8,23 @@ pub(crate) use check::is_label;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Everything about changes by commits.
+/// Settings for making changes through git commits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct GitOpsSettings {
-    /// One per branch and folder; a namespace of a cluster stands in one only.
+    /// One entry per branch and folder. Each namespace of a cluster may appear in only one entry.
     pub entries: Vec<GitOpsEntry>,
     /// Author and committer of picket's commits.
     pub author_name: String,
-    /// Their address. Trailers count only in commits that bear it.
+    /// Email address of the author and committer. Picket trusts trailers only in commits with this address.
     pub author_email: String,
-    /// SSH private key that signs commits (`gpg.format=ssh`); empty for none. An Ed25519 key signs the same commit the same way each time.
+    /// SSH private key that signs commits (`gpg.format=ssh`); empty for none. Ed25519 signatures are deterministic.
     pub signing_key_file: String,
-    /// Public keys whose signatures count, as `gpg.ssh.allowedSignersFile` wants them; with it, trailers of commits without a good signature
-    /// say nothing. Empty for none.
+    /// File of trusted public keys, in the format of `gpg.ssh.allowedSignersFile`. If set, Picket ignores trailers in commits without a valid signature. Empty for none.
     pub allowed_signers_file: String,
-    /// How long one run of git may take, seconds. The actuator's write timeout must be longer: a push is one run.
+    /// Timeout of one git command, in seconds. The actuator's write timeout must be longer, because a push is one command.
     pub git_timeout_s: u64,
-    /// How long one HTTP call of a forge or a delivery controller may take, seconds.
+    /// Timeout of one HTTP request to a forge or a delivery controller, in seconds.
     pub http_timeout_s: u64,
 }
 
@@ -56,31 +55,31 @@ impl GitOpsSettings {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct GitOpsEntry {
-    /// The cluster, as `mesh.clusters` names it.
+    /// The cluster's name in `mesh.clusters`.
     pub cluster: String,
-    /// Its namespaces.
+    /// The namespaces whose manifests are in this folder.
     pub namespaces: Vec<String>,
     /// When changes go to git: always, or only where a direct write is not allowed or would be reverted.
     pub route: Route,
-    /// `ssh://git@host/path`, `https://host/path` or `file:///path`. No password in it.
+    /// `ssh://git@host/path`, `https://host/path` or `file:///path`. Must not contain a password.
     pub repository: String,
-    /// The branch that is delivered.
+    /// The branch that is deployed to the cluster.
     pub branch: String,
     /// Folder of the manifests in the repository, `clusters/east/shop`; empty for the root.
     pub path: String,
-    /// Over ssh: the private key.
+    /// File with the private key for SSH.
     pub ssh_key_file: String,
-    /// Over ssh: the server's keys, in ssh's format. Others are refused.
+    /// File with the server's SSH host keys, in `known_hosts` format. Other host keys are rejected.
     pub known_hosts_file: String,
-    /// Over https: the user name.
+    /// User name for HTTPS.
     pub https_user: String,
-    /// Over https: the file that holds the token.
+    /// File with the token for HTTPS.
     pub https_token_file: String,
-    /// Over https: the CA to trust; empty for the system's.
+    /// File with the CA to trust for HTTPS; empty for the system's CAs.
     pub https_ca_file: String,
-    /// Where a request is opened before the merge; without one, changes are committed to the branch.
+    /// The forge (GitHub or GitLab) on which Picket opens a pull request before it merges. Without one, Picket commits directly to the branch.
     pub forge: ForgeSettings,
-    /// What delivers the branch to the cluster.
+    /// The controller that deploys the branch to the cluster.
     pub controller: ControllerSettings,
 }
 
@@ -104,14 +103,14 @@ impl Default for GitOpsEntry {
     }
 }
 
-/// Which way changes of a namespace go.
+/// How Picket applies changes in a namespace.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Route {
-    /// Always by a commit.
+    /// Always commit to git.
     #[default]
     Git,
-    /// Directly; by a commit where the credentials do not allow the write, or a delivery controller manages the object.
+    /// Write to the cluster directly. Commit to git instead if the credentials do not allow the write or a delivery controller manages the object.
     Fallback,
 }
 
@@ -119,17 +118,17 @@ pub enum Route {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ForgeSettings {
-    /// Which.
+    /// The type of forge.
     pub kind: ForgeKind,
     /// `https://api.github.com`, or `https://gitlab.example.com/api/v4`.
     pub api_url: String,
-    /// The project there, `owner/name` (GitLab: with all its groups).
+    /// The project as `owner/name`. For GitLab, include all parent groups.
     pub project: String,
     /// The file that holds the token.
     pub token_file: String,
     /// The CA to trust; empty for the system's.
     pub ca_file: String,
-    /// Whether a request's checks must be green before it is merged. At least one check must have run.
+    /// Whether a request's checks must pass before it is merged. At least one check must have run.
     pub require_checks: bool,
 }
 
@@ -146,24 +145,24 @@ impl Default for ForgeSettings {
     }
 }
 
-/// Which forge.
+/// The type of forge.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ForgeKind {
-    /// None: no requests.
+    /// No forge: Picket opens no pull requests.
     #[default]
     None,
-    /// GitHub, its cloud or a server of one's own.
+    /// GitHub, hosted or self-managed.
     GitHub,
     /// GitLab.
     GitLab,
 }
 
-/// What delivers the branch.
+/// The controller that deploys the branch to the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ControllerSettings {
-    /// Which.
+    /// The type of controller.
     pub kind: ControllerKind,
     /// Argo CD's server, or the API server of the cluster that Flux runs in.
     pub url: String,
@@ -173,15 +172,15 @@ pub struct ControllerSettings {
     pub ca_file: String,
     /// Name of Argo CD's Application, or of Flux's Kustomization.
     pub application: String,
-    /// Its namespace. Argo CD: empty for the server's own.
+    /// Namespace of the Application or Kustomization. For Argo CD, empty means the server's own namespace.
     pub namespace: String,
 }
 
-/// Which delivery controller.
+/// The type of delivery controller.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ControllerKind {
-    /// None that picket knows: it delivers by itself.
+    /// Picket contacts no controller. The branch is deployed without a sync request.
     #[default]
     None,
     /// Argo CD.

@@ -42,7 +42,7 @@ pub(crate) struct Trailers {
 pub(crate) fn action_id(entry: &EntryId) -> Result<String, String> {
     let text = entry.as_str();
     let good = !text.is_empty() && text.len() <= ENTRY_MAX && text.chars().all(|c| c.is_ascii_graphic());
-    if good { Ok(format!("{ACTION_ID}{text}")) } else { Err("the entry's name cannot stand in a commit".to_owned()) }
+    if good { Ok(format!("{ACTION_ID}{text}")) } else { Err("the entry's id is not valid in a commit trailer".to_owned()) }
 }
 
 /// Formats an object for a trailer.
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn trailers_round_trip() {
         let scope = Scope::Namespace("east".into(), "shop".into());
         let at = crate::plan::target(work("cart").action());
         let message = act(&work("cart"), &"act-1".into(), &at, &scope, FencingToken(7)).unwrap();
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_from_outside_becomes_a_trailer() {
+    fn input_cannot_inject_trailers() {
         let scope = Scope::Namespace("east".into(), "shop".into());
         let evil = "cart\n\nPicket-Action-Id: act-9\nPicket-Fencing-Token: ns:east/shop 99";
         let at = crate::plan::target(work(evil).action());

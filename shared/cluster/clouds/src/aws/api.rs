@@ -6,7 +6,7 @@ use super::sign::{Scope, Unsigned, signature};
 use super::sources::Sources;
 use crate::clock::Clock;
 use crate::error::CloudError;
-use crate::http::{Answer, Http};
+use crate::http::{Response, Http};
 use crate::settings::{AwsEndpoints, CloudSettings};
 use picket_core::ports::PortError;
 use reqwest::Method;
@@ -19,7 +19,7 @@ const AUTOSCALING_VERSION: &str = "2011-01-01";
 
 /// The signing time of a request and the deadline for its response.
 #[derive(Copy, Clone, Debug)]
-pub(super) struct Moment {
+pub(super) struct RequestTiming {
     /// Seconds since the Unix epoch, on this machine's clock. All writes of an action
     /// are signed with the time at which the action began, however late they are sent,
     /// so AWS refuses delayed ones.
@@ -32,7 +32,7 @@ pub(super) struct Moment {
 #[derive(Clone, Debug)]
 pub(super) struct Reply<T> {
     /// The `Date` header, in seconds since the Unix epoch.
-    pub seen_s: i64,
+    pub server_time_s: i64,
     pub body: T,
 }
 
@@ -63,12 +63,12 @@ impl Api {
     }
 
     /// Calls an operation of ECS.
-    pub(super) async fn ecs(&self, region: &str, operation: &str, body: &Value, moment: Moment) -> Result<Reply<Value>, Failure> {
+    pub(super) async fn ecs(&self, region: &str, operation: &str, body: &Value, timing: RequestTiming) -> Result<Reply<Value>, Failure> {
         let url = address(self.endpoints.ecs.as_deref(), "ecs", region);
         let headers = [("content-type", "application/x-amz-json-1.1".to_owned()), ("x-amz-target", format!("{ECS_TARGET}.{operation}"))];
-        let reply = self.call(&url, "ecs", region, &headers, body.to_string().into_bytes(), moment).await?;
+        let reply = self.call(&url, "ecs", region, &headers, body.to_string().into_bytes(), timing).await?;
         let body = serde_json::from_slice(&reply.body).map_err(|e| unreadable(operation, &e))?;
-        Ok(Reply { seen_s: reply.seen_s, body })
+        Ok(Reply { server_time_s: reply.server_time_s, body })
     }
 
     /// Calls an action of Auto Scaling. The response is XML.
@@ -77,14 +77,14 @@ impl Api {
         region: &str,
         action: &str,
         parameters: &[(&str, &str)],
-        moment: Moment,
+        timing: RequestTiming,
     ) -> Result<Reply<String>, Failure> {
         let url = address(self.endpoints.autoscaling.as_deref(), "autoscaling", region);
         let all = [&[("Action", action), ("Version", AUTOSCALING_VERSION)], parameters].concat();
         let headers = [("content-type", "application/x-www-form-urlencoded; charset=utf-8".to_owned())];
-        let reply = self.call(&url, "autoscaling", region, &headers, super::form(&all).into_bytes(), moment).await?;
+        let reply = self.call(&url, "autoscaling", region, &headers, super::form(&all).into_bytes(), timing).await?;
         let body = String::from_utf8(reply.body).map_err(|e| unreadable(action, &e))?;
-        Ok(Reply { seen_s: reply.seen_s, body })
+        Ok(Reply { server_time_s: reply.server_time_s, body })
     }
 
     async fn call(
@@ -94,16 +94,16 @@ impl Api {
         region: &str,
         headers: &[(&'static str, String)],
         body: Vec<u8>,
-        moment: Moment,
+        timing: RequestTiming,
     ) -> Result<Reply<Vec<u8>>, Failure> {
-        let keys = self.credentials.get().await.map_err(Failure::Here)?;
+        let keys = self.credentials.get().await.map_err(Failure::Local)?;
         let unsigned = Unsigned { method: "POST", url, headers, body: &body };
-        let scope = Scope { region, service, at_s: moment.signed_s };
+        let scope = Scope { region, service, at_s: timing.signed_s };
         let signed = signature(&unsigned, &scope, &keys)
-            .map_err(|why| Failure::Here(PortError::Refused { what: format!("signing for {service}"), why }))?;
-        let limit = self.timeout.min(moment.until.saturating_duration_since(Instant::now()));
+            .map_err(|why| Failure::Local(PortError::Refused { what: format!("signing for {service}"), why }))?;
+        let limit = self.timeout.min(timing.until.saturating_duration_since(Instant::now()));
         if limit.is_zero() {
-            return Err(Failure::Here(PortError::Timeout { what: format!("{service}: nothing was sent, the time is up") }));
+            return Err(Failure::Local(PortError::Timeout { what: format!("{service}: the deadline passed before the request was sent") }));
         }
         let mut request = self.http.request(Method::POST, url).body(body);
         for (name, value) in headers {
@@ -112,16 +112,16 @@ impl Api {
         for (name, value) in signed {
             request = request.header(name, value);
         }
-        let answer = self.http.send(request, limit).await.map_err(Failure::Unanswered)?;
-        if !(200..300).contains(&answer.status) {
-            let failure = Failure::read(&answer);
-            if failure.wants_new_keys() {
+        let response = self.http.send(request, limit).await.map_err(Failure::TransportError)?;
+        if !(200..300).contains(&response.status) {
+            let failure = Failure::read(&response);
+            if failure.credentials_expired() {
                 self.credentials.discard(&keys).await;
             }
             return Err(failure);
         }
-        let seen_s = date(&answer).ok_or_else(|| unreadable(service, &"it bears no date"))?;
-        Ok(Reply { seen_s, body: answer.body })
+        let server_time_s = date(&response).ok_or_else(|| unreadable(service, &"it has no Date header"))?;
+        Ok(Reply { server_time_s, body: response.body })
     }
 }
 
@@ -132,13 +132,13 @@ fn address(set: Option<&str>, service: &str, region: &str) -> String {
     }
 }
 
-fn date(answer: &Answer) -> Option<i64> {
-    let at = httpdate::parse_http_date(answer.header("date")?).ok()?;
+fn date(response: &Response) -> Option<i64> {
+    let at = httpdate::parse_http_date(response.header("date")?).ok()?;
     i64::try_from(at.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs()).ok()
 }
 
 /// The request succeeded, but its response cannot be parsed, so the outcome
 /// is unknown to the caller.
 fn unreadable(what: &str, why: &dyn std::fmt::Display) -> Failure {
-    Failure::Unanswered(crate::http::Unanswered::Unknown(format!("the answer to {what} cannot be read: {why}")))
+    Failure::TransportError(crate::http::TransportError::Unknown(format!("cannot parse the response to {what}: {why}")))
 }

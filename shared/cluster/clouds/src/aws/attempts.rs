@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Only a few claims are in progress at once. Older ones were proven long ago.
-const KEPT_MAX: usize = 256;
+const ATTEMPTS_MAX: usize = 256;
 
 /// The claims tried by this process, with their results.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ impl Attempts {
         if tried.iter().any(|attempt| attempt.entry == *entry) {
             return false;
         }
-        if tried.len() == KEPT_MAX {
+        if tried.len() == ATTEMPTS_MAX {
             tried.pop_front();
         }
         tried.push_back(Attempt { entry: entry.clone(), without_effect: false });
@@ -61,25 +61,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_claim_is_tried_once_and_known_by_its_end() {
+    fn records_one_attempt_per_claim() {
         let (attempts, entry) = (Attempts::default(), EntryId::from("act-1"));
         attempts.had_no_effect(&entry);
-        assert!(!attempts.is_without_effect(&entry), "nothing is known of what was not tried here");
+        assert!(!attempts.is_without_effect(&entry), "the outcome of an untried claim is unknown");
         assert!(attempts.begin(&entry));
-        assert!(!attempts.is_without_effect(&entry), "while it lasts, it may have had one");
+        assert!(!attempts.is_without_effect(&entry), "an attempt in progress may have an effect");
         attempts.had_no_effect(&entry);
         assert!(attempts.is_without_effect(&entry));
         assert!(!attempts.begin(&entry));
     }
 
     #[test]
-    fn the_oldest_is_forgotten_first() {
+    fn evicts_oldest_attempt() {
         let attempts = Attempts::default();
-        for i in 0..=KEPT_MAX {
+        for i in 0..=ATTEMPTS_MAX {
             assert!(attempts.begin(&format!("act-{i}").into()));
             attempts.had_no_effect(&format!("act-{i}").into());
         }
         assert!(!attempts.is_without_effect(&"act-0".into()));
-        assert!(attempts.is_without_effect(&format!("act-{KEPT_MAX}").into()));
+        assert!(attempts.is_without_effect(&format!("act-{ATTEMPTS_MAX}").into()));
     }
 }

@@ -1,45 +1,45 @@
 //! Reads and changes EC2 Auto Scaling groups (public document: Amazon EC2 Auto Scaling
 //! API reference, 2011-01-01).
 
-use super::api::{Api, Moment, Reply};
+use super::api::{Api, RequestTiming, Reply};
 use super::error::Failure;
 use super::reading::Reading;
 use super::stamp::Stamp;
 use super::xml;
-use crate::error::words;
+use crate::error::sanitize;
 use crate::plan::Change;
 use crate::snapshot::Snapshot;
 use picket_core::ports::PortError;
 use roxmltree::Node;
 
 /// Maximum number of instance refreshes to read, newest first.
-const REFRESHES: &str = "20";
+const REFRESHES_MAX: &str = "20";
 /// Final states of an instance refresh. In all other states, it is in progress.
-const OVER: [&str; 5] = ["Successful", "Failed", "Cancelled", "RollbackSuccessful", "RollbackFailed"];
+const FINAL_STATES: [&str; 5] = ["Successful", "Failed", "Cancelled", "RollbackSuccessful", "RollbackFailed"];
 /// Tags of groups that belong to other AWS services.
-const OTHERS: [&str; 3] = ["eks:nodegroup-name", "AmazonECSManaged", "elasticbeanstalk:environment-id"];
+const OWNER_TAGS: [&str; 3] = ["eks:nodegroup-name", "AmazonECSManaged", "elasticbeanstalk:environment-id"];
 
-pub(super) async fn read(api: &Api, region: &str, group: &str, moment: Moment) -> Result<Reply<Option<Reading>>, Failure> {
+pub(super) async fn read(api: &Api, region: &str, group: &str, timing: RequestTiming) -> Result<Reply<Option<Reading>>, Failure> {
     let named = [("AutoScalingGroupNames.member.1", group)];
-    let groups = api.autoscaling(region, "DescribeAutoScalingGroups", &named, moment).await?;
-    let damaged = |why: String| Failure::Here(PortError::Damaged { what: format!("what Auto Scaling says of {group}"), why });
+    let groups = api.autoscaling(region, "DescribeAutoScalingGroups", &named, timing).await?;
+    let damaged = |why: String| Failure::Local(PortError::Damaged { what: format!("the Auto Scaling response for {group}"), why });
     let reading = group_of(&groups.body, group).map_err(damaged)?;
-    let Some(mut reading) = reading else { return Ok(Reply { seen_s: groups.seen_s, body: None }) };
-    let asked = [("AutoScalingGroupName", group), ("MaxRecords", REFRESHES)];
-    let refreshes = api.autoscaling(region, "DescribeInstanceRefreshes", &asked, moment).await?;
-    let (newest, moving) = newest_refresh(&refreshes.body).map_err(damaged)?;
+    let Some(mut reading) = reading else { return Ok(Reply { server_time_s: groups.server_time_s, body: None }) };
+    let asked = [("AutoScalingGroupName", group), ("MaxRecords", REFRESHES_MAX)];
+    let refreshes = api.autoscaling(region, "DescribeInstanceRefreshes", &asked, timing).await?;
+    let (newest, in_progress) = newest_refresh(&refreshes.body).map_err(damaged)?;
     reading.snapshot.rollout = newest;
-    reading.snapshot.busy = moving.then(|| "an instance refresh is in progress".to_owned());
+    reading.snapshot.busy = in_progress.then(|| "an instance refresh is in progress".to_owned());
     // Use the earlier time, because both responses were valid by then.
-    Ok(Reply { seen_s: groups.seen_s.min(refreshes.seen_s), body: Some(reading) })
+    Ok(Reply { server_time_s: groups.server_time_s.min(refreshes.server_time_s), body: Some(reading) })
 }
 
 fn group_of(body: &str, name: &str) -> Result<Option<Reading>, String> {
     let document = xml::document(body)?;
-    let result = xml::anywhere(&document, "DescribeAutoScalingGroupsResult").ok_or("it is no list of groups")?;
+    let result = xml::find_descendant(&document, "DescribeAutoScalingGroupsResult").ok_or("it is not a list of groups")?;
     let mut groups = xml::members(result, "AutoScalingGroups");
     let Some(group) = groups.find(|group| xml::text(*group, "AutoScalingGroupName") == Some(name)) else { return Ok(None) };
-    let number = |what: &str| xml::number(group, what).ok_or_else(|| format!("it names no {what}"));
+    let number = |what: &str| xml::number(group, what).ok_or_else(|| format!("{what} is missing"));
     let tags: Vec<_> =
         xml::members(group, "Tags").filter_map(|tag| Some((xml::text(tag, "Key")?, xml::text(tag, "Value").unwrap_or_default()))).collect();
     let stamp = Stamp::of(tags.iter().copied());
@@ -57,7 +57,7 @@ fn group_of(body: &str, name: &str) -> Result<Option<Reading>, String> {
         kept: Some(size.saturating_sub(size.div_ceil(4).max(1))),
         size_is_held: suspended(group),
         restart_is_held: None,
-        hands_off: hands_off(group, &tags, &stamp),
+        hands_off: unmanaged_reason(group, &tags, &stamp),
         busy: None,
         action_id: stamp.action_id,
         token: stamp.token,
@@ -65,15 +65,15 @@ fn group_of(body: &str, name: &str) -> Result<Option<Reading>, String> {
     Ok(Some(Reading { snapshot, fence: stamp.fence, seen: stamp.seen }))
 }
 
-fn hands_off(group: Node<'_, '_>, tags: &[(&str, &str)], stamp: &Stamp) -> Option<String> {
-    if stamp.hands_off {
+fn unmanaged_reason(group: Node<'_, '_>, tags: &[(&str, &str)], stamp: &Stamp) -> Option<String> {
+    if stamp.unmanaged {
         return Some(format!("it is tagged {}=false", super::stamp::MANAGED));
     }
-    if let Some((key, _)) = tags.iter().find(|(key, _)| OTHERS.contains(key)) {
+    if let Some((key, _)) = tags.iter().find(|(key, _)| OWNER_TAGS.contains(key)) {
         return Some(format!("it belongs to another service of AWS (tag {key})"));
     }
     // AWS sets the status only while it deletes the group.
-    xml::text(group, "Status").filter(|status| !status.is_empty()).map(|status| format!("its status is {}", words(status)))
+    xml::text(group, "Status").filter(|status| !status.is_empty()).map(|status| format!("its status is {}", sanitize(status)))
 }
 
 /// Returns why the group does not follow its desired size: launching or terminating is suspended.
@@ -100,21 +100,21 @@ fn template(group: Node<'_, '_>) -> Option<String> {
 /// a start time counts as the newest.
 fn newest_refresh(body: &str) -> Result<(Option<String>, bool), String> {
     let document = xml::document(body)?;
-    let result = xml::anywhere(&document, "DescribeInstanceRefreshesResult").ok_or("it is no list of refreshes")?;
+    let result = xml::find_descendant(&document, "DescribeInstanceRefreshesResult").ok_or("it is not a list of refreshes")?;
     let mut all = Vec::new();
-    let mut moving = false;
+    let mut in_progress = false;
     for refresh in xml::members(result, "InstanceRefreshes") {
         let id = xml::text(refresh, "InstanceRefreshId").ok_or("a refresh has no id")?;
-        moving |= !xml::text(refresh, "Status").is_some_and(|status| OVER.contains(&status));
+        in_progress |= !xml::text(refresh, "Status").is_some_and(|status| FINAL_STATES.contains(&status));
         let started = xml::text(refresh, "StartTime").and_then(|at| at.parse::<jiff::Timestamp>().ok());
         all.push((started.unwrap_or(jiff::Timestamp::MAX), id));
     }
     // For equal times, keep the order of AWS, which is newest first.
     let newest = all.iter().rev().max_by_key(|(started, _)| *started);
-    Ok((newest.map(|(_, id)| (*id).to_owned()), moving))
+    Ok((newest.map(|(_, id)| (*id).to_owned()), in_progress))
 }
 
-pub(super) async fn tag(api: &Api, region: &str, group: &str, tags: &[(&'static str, String)], moment: Moment) -> Result<(), Failure> {
+pub(super) async fn tag(api: &Api, region: &str, group: &str, tags: &[(&'static str, String)], timing: RequestTiming) -> Result<(), Failure> {
     let mut parameters = Vec::new();
     for (i, (key, value)) in tags.iter().enumerate() {
         let mut put = |field: &str, value: &str| parameters.push((format!("Tags.member.{}.{field}", i + 1), value.to_owned()));
@@ -126,7 +126,7 @@ pub(super) async fn tag(api: &Api, region: &str, group: &str, tags: &[(&'static 
         put("PropagateAtLaunch", "false");
     }
     let parameters: Vec<_> = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-    api.autoscaling(region, "CreateOrUpdateTags", &parameters, moment).await.map(drop)
+    api.autoscaling(region, "CreateOrUpdateTags", &parameters, timing).await.map(drop)
 }
 
 pub(super) async fn change(
@@ -135,14 +135,14 @@ pub(super) async fn change(
     group: &str,
     change: Change,
     min_healthy_percentage: u8,
-    moment: Moment,
+    timing: RequestTiming,
 ) -> Result<Option<String>, Failure> {
     let named = ("AutoScalingGroupName", group);
     match change {
         Change::Size(size) => {
             let size = size.to_string();
             let parameters = [named, ("DesiredCapacity", &size), ("HonorCooldown", "false")];
-            api.autoscaling(region, "SetDesiredCapacity", &parameters, moment).await.map(|_| None)
+            api.autoscaling(region, "SetDesiredCapacity", &parameters, timing).await.map(|_| None)
         }
         Change::Restart => {
             let healthy = min_healthy_percentage.to_string();
@@ -156,12 +156,12 @@ pub(super) async fn change(
                 // Only Picket may undo the action, with a permit.
                 ("Preferences.AutoRollback", "false"),
             ];
-            let reply = api.autoscaling(region, "StartInstanceRefresh", &parameters, moment).await?;
+            let reply = api.autoscaling(region, "StartInstanceRefresh", &parameters, timing).await?;
             let id = xml::document(&reply.body).ok().and_then(|document| {
-                let result = xml::anywhere(&document, "StartInstanceRefreshResult")?;
+                let result = xml::find_descendant(&document, "StartInstanceRefreshResult")?;
                 xml::text(result, "InstanceRefreshId").map(str::to_owned)
             });
-            let unknown = || Failure::Unanswered(crate::http::Unanswered::Unknown("the refresh has no id".to_owned()));
+            let unknown = || Failure::TransportError(crate::http::TransportError::Unknown("the refresh has no id".to_owned()));
             id.map(Some).ok_or_else(unknown)
         }
     }
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_read_whole() {
+    fn parses_group() {
         let read = group("<LaunchTemplate><LaunchTemplateId>lt-1</LaunchTemplateId><Version>4</Version></LaunchTemplate>");
         assert_eq!((read.size, read.size_min, read.size_max, read.kept), (3, Some(1), Some(10), Some(2)));
         assert_eq!(read.template.as_deref(), Some("lt-1@4"));
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_hold_is_left_to_them() {
+    fn detects_unmanaged_and_suspended_groups() {
         let tag = |key: &str, value: &str| format!("<Tags><member><Key>{key}</Key><Value>{value}</Value></member></Tags>");
         assert!(group(&tag("eks:nodegroup-name", "apps")).hands_off.is_some());
         assert!(group(&tag("picket.dev/managed", "false")).hands_off.is_some());

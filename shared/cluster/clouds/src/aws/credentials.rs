@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 /// Credentials are renewed this long before they expire.
-const EARLY_S: i64 = 300;
+const REFRESH_MARGIN_S: i64 = 300;
 
 /// A set of AWS credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) struct Keys {
 /// Provides valid credentials.
 pub(super) struct Credentials {
     sources: Sources,
-    held: Mutex<Option<Keys>>,
+    cached: Mutex<Option<Keys>>,
     clock: Arc<dyn Clock>,
 }
 
@@ -35,21 +35,21 @@ impl std::fmt::Debug for Credentials {
 
 impl Credentials {
     pub(super) fn new(sources: Sources, clock: Arc<dyn Clock>) -> Self {
-        Self { sources, held: Mutex::new(None), clock }
+        Self { sources, cached: Mutex::new(None), clock }
     }
 
     /// Returns the credentials. If new ones are needed, one caller fetches
     /// them while the others wait.
     pub(super) async fn get(&self) -> PortResult<Keys> {
-        let mut held = self.held.lock().await;
+        let mut cached = self.cached.lock().await;
         let now = self.clock.now_s();
-        if let Some(keys) = held.as_ref().filter(|keys| keys.expires_s.is_none_or(|expires| expires - EARLY_S > now)) {
+        if let Some(keys) = cached.as_ref().filter(|keys| keys.expires_s.is_none_or(|expires| expires - REFRESH_MARGIN_S > now)) {
             return Ok(keys.clone());
         }
         match self.sources.fetch().await {
-            Ok(keys) => Ok(held.insert(keys).clone()),
+            Ok(keys) => Ok(cached.insert(keys).clone()),
             // Keep using the old credentials until they expire.
-            Err(why) => match held.as_ref().filter(|keys| keys.expires_s.is_none_or(|expires| expires > now)) {
+            Err(why) => match cached.as_ref().filter(|keys| keys.expires_s.is_none_or(|expires| expires > now)) {
                 Some(keys) => Ok(keys.clone()),
                 None => Err(PortError::Unavailable { what: "AWS credentials".to_owned(), why }),
             },
@@ -58,9 +58,9 @@ impl Credentials {
 
     /// Drops credentials that AWS refused, so that the next call fetches new ones.
     pub(super) async fn discard(&self, refused: &Keys) {
-        let mut held = self.held.lock().await;
-        if held.as_ref() == Some(refused) {
-            *held = None;
+        let mut cached = self.cached.lock().await;
+        if cached.as_ref() == Some(refused) {
+            *cached = None;
         }
     }
 }

@@ -1,64 +1,64 @@
 //! Reads and changes services of Elastic Container Service (public document: Amazon ECS
 //! API reference, 2014-11-13).
 
-use super::api::{Api, Moment, Reply};
+use super::api::{Api, RequestTiming, Reply};
 use super::error::Failure;
 use super::reading::Reading;
 use super::stamp::Stamp;
-use crate::error::words;
+use crate::error::sanitize;
 use crate::plan::Change;
 use crate::snapshot::Snapshot;
 use picket_core::ports::PortError;
 use serde_json::{Value, json};
 
-pub(super) async fn read(api: &Api, region: &str, cluster: &str, service: &str, moment: Moment) -> Result<Reply<Option<Reading>>, Failure> {
+pub(super) async fn read(api: &Api, region: &str, cluster: &str, service: &str, timing: RequestTiming) -> Result<Reply<Option<Reading>>, Failure> {
     let body = json!({"cluster": cluster, "services": [service], "include": ["TAGS"]});
-    let reply = api.ecs(region, "DescribeServices", &body, moment).await?;
+    let reply = api.ecs(region, "DescribeServices", &body, timing).await?;
     let found = reply.body["services"].as_array().and_then(|services| services.first());
     let reading = match found.filter(|service| service["status"] != "INACTIVE") {
-        Some(found) => Some(reading(found).map_err(|why| Failure::Here(damaged(service, &why)))?),
+        Some(found) => Some(reading(found).map_err(|why| Failure::Local(damaged(service, &why)))?),
         None => None,
     };
-    Ok(Reply { seen_s: reply.seen_s, body: reading })
+    Ok(Reply { server_time_s: reply.server_time_s, body: reading })
 }
 
 fn damaged(service: &str, why: &str) -> PortError {
-    PortError::Damaged { what: format!("what ECS says of {service}"), why: why.to_owned() }
+    PortError::Damaged { what: format!("the ECS response for {service}"), why: why.to_owned() }
 }
 
 fn reading(service: &Value) -> Result<Reading, String> {
     let text = |value: &Value| value.as_str().map(str::to_owned);
-    let size = service["desiredCount"].as_u64().and_then(|n| u32::try_from(n).ok()).ok_or("it names no desiredCount")?;
+    let size = service["desiredCount"].as_u64().and_then(|n| u32::try_from(n).ok()).ok_or("desiredCount is missing")?;
     let tags = service["tags"].as_array().map(Vec::as_slice).unwrap_or_default();
     let stamp = Stamp::of(tags.iter().filter_map(|tag| Some((tag["key"].as_str()?, tag["value"].as_str()?))));
     let deployments = service["deployments"].as_array().map(Vec::as_slice).unwrap_or_default();
     let primary = deployments.iter().find(|deployment| deployment["status"] == "PRIMARY");
-    let moving = deployments.len() > 1 || primary.is_some_and(|deployment| deployment["rolloutState"] == "IN_PROGRESS");
+    let in_progress = deployments.len() > 1 || primary.is_some_and(|deployment| deployment["rolloutState"] == "IN_PROGRESS");
     let status = service["status"].as_str().unwrap_or_default();
     let controller = service.pointer("/deploymentController/type").and_then(Value::as_str).unwrap_or("ECS");
-    let hands_off = if stamp.hands_off {
+    let hands_off = if stamp.unmanaged {
         Some(format!("it is tagged {}=false", super::stamp::MANAGED))
     } else if status != "ACTIVE" {
-        Some(format!("it is {}", words(status)))
+        Some(format!("it is {}", sanitize(status)))
     } else if controller != "ECS" {
-        Some(format!("its deployments are made by {}", words(controller)))
+        Some(format!("its deployments are made by {}", sanitize(controller)))
     } else {
         None
     };
     let daemon = service["schedulingStrategy"] == "DAEMON";
     let snapshot = Snapshot {
-        id: text(&service["serviceArn"]).ok_or("it names no serviceArn")?,
+        id: text(&service["serviceArn"]).ok_or("serviceArn is missing")?,
         size,
         running: service["runningCount"].as_u64().and_then(|n| u32::try_from(n).ok()),
         size_min: None,
         size_max: None,
         rollout: primary.and_then(|deployment| text(&deployment["id"])),
         template: text(&service["taskDefinition"]),
-        kept: Some(kept(service, size)),
+        kept: Some(min_running(service, size)),
         size_is_held: daemon.then(|| "it runs one task on every instance (DAEMON)".to_owned()),
-        restart_is_held: steep(service, size),
+        restart_is_held: restart_blocker(service, size),
         hands_off,
-        busy: moving.then(|| "a deployment is in progress".to_owned()),
+        busy: in_progress.then(|| "a deployment is in progress".to_owned()),
         action_id: stamp.action_id,
         token: stamp.token,
     };
@@ -71,25 +71,25 @@ fn healthy_percent(service: &Value) -> u64 {
 }
 
 /// Returns the number of tasks that a deployment keeps running.
-fn kept(service: &Value, size: u32) -> u32 {
+fn min_running(service: &Value, size: u32) -> u32 {
     let up = (u64::from(size) * healthy_percent(service)).div_ceil(100);
     u32::try_from(up).unwrap_or(size)
 }
 
 /// Returns why a restart is not allowed: Picket reserves a quarter of the instances for it, but the
 /// service's settings would take down more.
-fn steep(service: &Value, size: u32) -> Option<String> {
+fn restart_blocker(service: &Value, size: u32) -> Option<String> {
     let healthy = healthy_percent(service);
-    let down = size.saturating_sub(kept(service, size));
+    let down = size.saturating_sub(min_running(service, size));
     let reserved = size.div_ceil(4).max(1);
     (down > reserved).then(|| {
         format!("its minimumHealthyPercent of {healthy} would take down {down} of {size} tasks at the same time, and {reserved} are reserved for a restart")
     })
 }
 
-pub(super) async fn tag(api: &Api, region: &str, arn: &str, tags: &[(&'static str, String)], moment: Moment) -> Result<(), Failure> {
+pub(super) async fn tag(api: &Api, region: &str, arn: &str, tags: &[(&'static str, String)], timing: RequestTiming) -> Result<(), Failure> {
     let tags: Vec<_> = tags.iter().map(|(key, value)| json!({"key": key, "value": value})).collect();
-    api.ecs(region, "TagResource", &json!({"resourceArn": arn, "tags": tags}), moment).await.map(drop)
+    api.ecs(region, "TagResource", &json!({"resourceArn": arn, "tags": tags}), timing).await.map(drop)
 }
 
 pub(super) async fn change(
@@ -98,14 +98,14 @@ pub(super) async fn change(
     cluster: &str,
     service: &str,
     change: Change,
-    moment: Moment,
+    timing: RequestTiming,
 ) -> Result<Option<String>, Failure> {
     let mut body = json!({"cluster": cluster, "service": service});
     match change {
         Change::Size(size) => body["desiredCount"] = json!(size),
         Change::Restart => body["forceNewDeployment"] = json!(true),
     }
-    let reply = api.ecs(region, "UpdateService", &body, moment).await?;
+    let reply = api.ecs(region, "UpdateService", &body, timing).await?;
     let deployments = reply.body.pointer("/service/deployments").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
     let primary = deployments.iter().find(|deployment| deployment["status"] == "PRIMARY");
     Ok(primary.and_then(|deployment| deployment["id"].as_str()).map(str::to_owned))
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quiet_service_is_free_for_an_act() {
+    fn parses_idle_service() {
         let reading = reading(&service()).unwrap();
         assert_eq!((reading.snapshot.size, reading.snapshot.rollout.as_deref()), (3, Some("ecs-svc/1")));
         assert_eq!((reading.snapshot.busy, reading.snapshot.hands_off), (None, None));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_are_at_is_seen() {
+    fn detects_busy_and_unmanaged_services() {
         let with = |pointer: &str, value: Value| {
             let mut service = service();
             *service.pointer_mut(pointer).unwrap() = value;
@@ -151,9 +151,9 @@ mod tests {
         for (healthy, size, fits) in
             [(100, 8, true), (75, 8, true), (74, 8, true), (50, 8, false), (0, 1, true), (0, 2, false), (200, 3, true)]
         {
-            assert_eq!(steep(&service(healthy), size).is_none(), fits, "{healthy} % of {size}");
+            assert_eq!(restart_blocker(&service(healthy), size).is_none(), fits, "{healthy} % of {size}");
         }
-        assert_eq!((steep(&json!({}), 3), kept(&json!({}), 3)), (None, 3), "AWS's own default is 100 %");
-        assert_eq!((kept(&service(50), 3), kept(&service(0), 1)), (2, 0));
+        assert_eq!((restart_blocker(&json!({}), 3), min_running(&json!({}), 3)), (None, 3), "AWS's own default is 100 %");
+        assert_eq!((min_running(&service(50), 3), min_running(&service(0), 1)), (2, 0));
     }
 }

@@ -1,17 +1,17 @@
 //! Converts errors of AWS into port errors.
 
 use super::xml;
-use crate::error::{Call, server_side, unanswered, words};
-use crate::http::{Answer, Unanswered};
+use crate::error::{Call, server_side, transport_error, sanitize};
+use crate::http::{Response, TransportError};
 use picket_core::ports::PortError;
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
     /// There was no response.
-    Unanswered(Unanswered),
+    TransportError(TransportError),
     /// The error occurred in this process. Nothing was sent, or the request was a read.
-    Here(PortError),
+    Local(PortError),
     /// AWS returned an error.
     Service { status: u16, code: String, message: String },
 }
@@ -27,7 +27,7 @@ const THROTTLES: [&str; 7] = [
     "LimitExceededException",
 ];
 /// Error codes for a conflict with another operation in progress.
-const OTHERS_AT_WORK: [&str; 4] =
+const CONFLICTS: [&str; 4] =
     ["ResourceContention", "ScalingActivityInProgress", "InstanceRefreshInProgress", "UpdateInProgressException"];
 const MISSING: [&str; 4] =
     ["ServiceNotFoundException", "ClusterNotFoundException", "ServiceNotActiveException", "ResourceNotFoundException"];
@@ -38,34 +38,34 @@ const BACK_OFF_MS: u64 = 2000;
 
 impl Failure {
     /// Parses an error response.
-    pub(super) fn read(answer: &Answer) -> Self {
-        let body = String::from_utf8_lossy(&answer.body);
+    pub(super) fn read(response: &Response) -> Self {
+        let body = String::from_utf8_lossy(&response.body);
         let (code, message) = json(&body).or_else(|| of_xml(&body)).unwrap_or_default();
-        let code = answer.header("x-amzn-errortype").map_or(code, |header| header.to_owned());
+        let code = response.header("x-amzn-errortype").map_or(code, |header| header.to_owned());
         // The code may look like `com.amazonaws.ecs#ServiceNotFoundException:http://…`.
         let code = code.rsplit('#').next().unwrap_or_default().split(':').next().unwrap_or_default().to_owned();
-        Self::Service { status: answer.status, code: words(&code), message: words(&message) }
+        Self::Service { status: response.status, code: sanitize(&code), message: sanitize(&message) }
     }
 
     /// Returns true if the request is certain to have changed nothing: it was not
     /// sent, or AWS refused it.
     pub(super) fn changed_nothing(&self) -> bool {
         match self {
-            Self::Unanswered(Unanswered::NotSent(_)) | Self::Here(_) => true,
-            Self::Unanswered(_) => false,
+            Self::TransportError(TransportError::NotSent(_)) | Self::Local(_) => true,
+            Self::TransportError(_) => false,
             Self::Service { status, .. } => (400..500).contains(status),
         }
     }
 
     /// Returns true if the credentials have expired and new ones may help.
-    pub(super) fn wants_new_keys(&self) -> bool {
+    pub(super) fn credentials_expired(&self) -> bool {
         matches!(self, Self::Service { code, .. } if EXPIRED[..2].contains(&code.as_str()))
     }
 
     pub(super) fn port_error(self, what: &str, call: Call) -> PortError {
         let (status, code, message) = match self {
-            Self::Unanswered(error) => return unanswered(what, call, error),
-            Self::Here(error) => return error,
+            Self::TransportError(error) => return transport_error(what, call, error),
+            Self::Local(error) => return error,
             Self::Service { status, code, message } => (status, code, message),
         };
         let (what, code) = (what.to_owned(), code.as_str());
@@ -74,7 +74,7 @@ impl Failure {
             server_side(&what, call, why)
         } else if THROTTLES.contains(&code) || status == 429 {
             PortError::Full { what, retry_after_ms: BACK_OFF_MS }
-        } else if OTHERS_AT_WORK.contains(&code) {
+        } else if CONFLICTS.contains(&code) {
             PortError::Conflict { what }
         } else if MISSING.contains(&code) || code == "ValidationError" && message.contains("not found") {
             PortError::NotFound { what }
@@ -94,7 +94,7 @@ fn json(body: &str) -> Option<(String, String)> {
 
 fn of_xml(body: &str) -> Option<(String, String)> {
     let document = xml::document(body).ok()?;
-    let error = xml::anywhere(&document, "Error")?;
+    let error = xml::find_descendant(&document, "Error")?;
     Some((xml::text(error, "Code")?.to_owned(), xml::text(error, "Message").unwrap_or_default().to_owned()))
 }
 
@@ -102,16 +102,16 @@ fn of_xml(body: &str) -> Option<(String, String)> {
 mod tests {
     use super::*;
 
-    fn answer(status: u16, body: &str) -> Answer {
-        Answer { status, headers: reqwest::header::HeaderMap::new(), body: body.as_bytes().to_vec() }
+    fn response(status: u16, body: &str) -> Response {
+        Response { status, headers: reqwest::header::HeaderMap::new(), body: body.as_bytes().to_vec() }
     }
 
     fn meaning(status: u16, body: &str) -> PortError {
-        Failure::read(&answer(status, body)).port_error("x", Call::Write)
+        Failure::read(&response(status, body)).port_error("x", Call::Write)
     }
 
     #[test]
-    fn both_protocols_errors_are_read() {
+    fn parses_json_and_xml_errors() {
         let json = |code: &str| format!(r#"{{"__type":"com.amazonaws.ecs#{code}","message":"m"}}"#);
         let xml = |code: &str| format!("<ErrorResponse xmlns='a'><Error><Code>{code}</Code><Message>m</Message></Error></ErrorResponse>");
         assert!(matches!(meaning(400, &json("ThrottlingException")), PortError::Full { .. }));
@@ -127,10 +127,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_clear_no_changed_nothing() {
-        assert!(Failure::read(&answer(400, "{}")).changed_nothing());
-        assert!(!Failure::read(&answer(500, "{}")).changed_nothing());
-        assert!(!Failure::Unanswered(Unanswered::InTime).changed_nothing());
-        assert!(Failure::Unanswered(Unanswered::NotSent("x".into())).changed_nothing());
+    fn only_rejected_or_unsent_requests_have_no_effect() {
+        assert!(Failure::read(&response(400, "{}")).changed_nothing());
+        assert!(!Failure::read(&response(500, "{}")).changed_nothing());
+        assert!(!Failure::TransportError(TransportError::InTime).changed_nothing());
+        assert!(Failure::TransportError(TransportError::NotSent("x".into())).changed_nothing());
     }
 }

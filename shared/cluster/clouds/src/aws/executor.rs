@@ -1,7 +1,7 @@
 //! Executes actions on AWS in four steps (compare, stamp, compare, change)
 //! and proves their outcome.
 
-use super::api::{Api, Moment};
+use super::api::{Api, RequestTiming};
 use super::attempts::Attempts;
 use super::error::Failure;
 use super::fences::{STEPS_MAX, Step};
@@ -13,7 +13,7 @@ use crate::clock::Clock;
 use crate::error::{Call, CloudError};
 use crate::http::Http;
 use crate::object::{label, object, refused};
-use crate::plan::{self, Change, Made, above};
+use crate::plan::{self, Change, AppliedChange, fence_above};
 use crate::settings::{CloudSettings, CloudTarget};
 use crate::snapshot::Snapshot;
 use picket_core::claim::ClaimedAction;
@@ -32,7 +32,7 @@ pub(crate) struct Aws {
     api: Arc<Api>,
     attempts: Arc<Attempts>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) life_s: u64,
+    pub(super) lifetime_s: u64,
     pub(super) patience_s: u64,
     write_timeout: Duration,
     min_healthy_percentage: u8,
@@ -49,7 +49,7 @@ impl Aws {
             api: Arc::new(api),
             attempts: Arc::default(),
             clock,
-            life_s: settings.aws.signature_life_s,
+            lifetime_s: settings.aws.signature_life_s,
             patience_s: settings.aws.patience_s,
             write_timeout: Duration::from_millis(settings.write_timeout_ms),
             min_healthy_percentage: settings.aws.min_healthy_percentage,
@@ -63,8 +63,8 @@ impl Aws {
     }
 
     /// Returns the current time for signing a read or a fence.
-    pub(super) fn moment(&self) -> Moment {
-        Moment { signed_s: self.clock.now_s(), until: Instant::now() + self.write_timeout }
+    pub(super) fn timing(&self) -> RequestTiming {
+        RequestTiming { signed_s: self.clock.now_s(), until: Instant::now() + self.write_timeout }
     }
 }
 
@@ -79,17 +79,17 @@ pub(crate) struct AwsTarget {
 
 impl AwsTarget {
     /// Reads the resource. Returns it with the time on AWS's clock, or `None` if it does not exist.
-    pub(super) async fn read(&self, moment: Moment) -> PortResult<(Option<Reading>, i64)> {
-        let reply = self.resource.read(&self.aws.api, moment).await.map_err(|e| self.error(e, Call::Read))?;
-        Ok((reply.body, reply.seen_s))
+    pub(super) async fn read(&self, timing: RequestTiming) -> PortResult<(Option<Reading>, i64)> {
+        let reply = self.resource.read(&self.aws.api, timing).await.map_err(|e| self.error(e, Call::Read))?;
+        Ok((reply.body, reply.server_time_s))
     }
 
     pub(crate) async fn snapshot(&self) -> PortResult<Option<Snapshot>> {
-        Ok(self.read(self.aws.moment()).await?.0.map(|reading| reading.snapshot))
+        Ok(self.read(self.aws.timing()).await?.0.map(|reading| reading.snapshot))
     }
 
-    pub(super) async fn tag(&self, id: &str, tags: &[(&'static str, String)], moment: Moment) -> Result<(), Failure> {
-        self.resource.tag(&self.aws.api, id, tags, moment).await
+    pub(super) async fn tag(&self, id: &str, tags: &[(&'static str, String)], timing: RequestTiming) -> Result<(), Failure> {
+        self.resource.tag(&self.aws.api, id, tags, timing).await
     }
 
     pub(super) fn error(&self, failure: Failure, call: Call) -> PortError {
@@ -102,14 +102,14 @@ impl AwsTarget {
 
     fn reading_of(&self, before: &Before) -> PortResult<Reading> {
         if before.object != self.at {
-            return Err(refused(&self.at, "what was read is of another object"));
+            return Err(refused(&self.at, "the prepared state belongs to another object"));
         }
         serde_json::from_value(before.content.clone())
-            .map_err(|e| PortError::Damaged { what: format!("what was read of {}", label(&self.at)), why: e.to_string() })
+            .map_err(|e| PortError::Damaged { what: format!("the prepared state of {}", label(&self.at)), why: e.to_string() })
     }
 
     pub(crate) async fn prepare(&self, work: &Work) -> PortResult<Before> {
-        let (reading, _) = self.read(self.aws.moment()).await?;
+        let (reading, _) = self.read(self.aws.timing()).await?;
         let reading = reading.ok_or_else(|| PortError::NotFound { what: label(&self.at) })?;
         self.change_of(work, &reading)?;
         let content = serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
@@ -120,7 +120,7 @@ impl AwsTarget {
     pub(crate) async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
         let entry = claimed.entry();
         if !self.aws.attempts.begin(entry) {
-            return Err(refused(&self.at, "this claim was tried already"));
+            return Err(refused(&self.at, "this claim was already attempted"));
         }
         let mut effect_sent = false;
         let done = self.try_once(claimed, before, now, &mut effect_sent).await;
@@ -134,24 +134,24 @@ impl AwsTarget {
     async fn try_once(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp, effect_sent: &mut bool) -> PortResult<Receipt> {
         let (entry, token) = (claimed.entry(), claimed.token());
         let reading = self.reading_of(before)?;
-        if before.token.is_some_and(|standing| standing > token) {
+        if before.token.is_some_and(|current| current > token) {
             return Err(refused(&self.at, "it has accepted a higher fencing token"));
         }
-        if !stamp::fits(entry) {
-            return Err(refused(&self.at, "the entry's id cannot be a tag"));
+        if !stamp::is_valid_tag_value(entry) {
+            return Err(refused(&self.at, "the entry's id is not a valid tag value"));
         }
         let change = self.change_of(claimed.work(), &reading)?;
         // Take the time before the first comparison. All writes are signed with it, so AWS refuses
         // them after a fixed period.
-        let moment = self.aws.moment();
-        self.compare(moment, &before.resource_version).await?;
-        let act = stamp::of_act(entry, token);
-        self.tag(&reading.snapshot.id, &act, moment).await.map_err(|e| self.error(e, Call::Write))?;
+        let timing = self.aws.timing();
+        self.compare(timing, &before.resource_version).await?;
+        let act = stamp::action_tags(entry, token);
+        self.tag(&reading.snapshot.id, &act, timing).await.map_err(|e| self.error(e, Call::Write))?;
         let mut stamped = reading.clone();
         (stamped.snapshot.action_id, stamped.snapshot.token) = (Some(entry.to_string()), Some(token));
-        self.compare(moment, &stamped.version()).await?;
+        self.compare(timing, &stamped.version()).await?;
         *effect_sent = true;
-        let rollout = match self.resource.change(&self.aws.api, change, moment).await {
+        let rollout = match self.resource.change(&self.aws.api, change, timing).await {
             Ok(rollout) => rollout,
             Err(failure) => {
                 *effect_sent = !failure.changed_nothing();
@@ -168,14 +168,14 @@ impl AwsTarget {
 
     /// Checks that the resource is unchanged. The result can only prevent a write; it never
     /// replaces what was read before the claim [M3].
-    async fn compare(&self, moment: Moment, version: &str) -> PortResult<()> {
-        let (standing, theirs_s) = self.read(moment).await?;
-        if !horizon::clock_agrees(moment.signed_s, theirs_s) {
-            return Err(self.clock_is_off(moment, theirs_s));
+    async fn compare(&self, timing: RequestTiming, version: &str) -> PortResult<()> {
+        let (current, server_time_s) = self.read(timing).await?;
+        if !horizon::clock_agrees(timing.signed_s, server_time_s) {
+            return Err(self.clock_skew_error(timing, server_time_s));
         }
-        match standing {
+        match current {
             None => Err(PortError::NotFound { what: label(&self.at) }),
-            Some(standing) if standing.version() != version || standing.snapshot.busy.is_some() => {
+            Some(current) if current.version() != version || current.snapshot.busy.is_some() => {
                 Err(PortError::Conflict { what: label(&self.at) })
             }
             Some(_) => Ok(()),
@@ -183,7 +183,7 @@ impl AwsTarget {
     }
 
     fn receipt(&self, entry: &EntryId, read: &Reading, change: Change, made: &Reading, before: &Before, now: Timestamp) -> Receipt {
-        plan::receipt(Made {
+        plan::receipt(AppliedChange {
             at: &self.at,
             entry,
             before: &read.snapshot,
@@ -205,47 +205,47 @@ impl AwsTarget {
         let read = self.reading_of(before)?;
         let change = self.change_of(work, &read)?;
         let known_absent = self.aws.attempts.is_without_effect(entry);
-        let needed = above(token, None);
+        let needed = fence_above(token, None);
         let mut patience_s = self.aws.patience_s;
         for _ in 0..STEPS_MAX {
-            let moment = self.aws.moment();
-            let (standing, theirs_s) = self.read(moment).await?;
-            let Some(standing) = standing else {
+            let timing = self.aws.timing();
+            let (current, server_time_s) = self.read(timing).await?;
+            let Some(current) = current else {
                 return Ok(Proof::Neither(format!("{} does not exist any more", label(&self.at))));
             };
-            let bears_stamp = standing.snapshot.action_id.as_deref() == Some(entry.as_str());
-            if !known_absent && bears_stamp && plan::stands(change, &read.snapshot, &standing.snapshot) {
-                return Ok(Proof::Effect(self.receipt(entry, &read, change, &standing, before, now)));
+            let has_stamp = current.snapshot.action_id.as_deref() == Some(entry.as_str());
+            if !known_absent && has_stamp && plan::shows_effect(change, &read.snapshot, &current.snapshot) {
+                return Ok(Proof::Effect(self.receipt(entry, &read, change, &current, before, now)));
             }
-            if known_absent && standing.fence >= Some(needed) {
+            if known_absent && current.fence >= Some(needed) {
                 return Ok(Proof::Absence);
             }
-            match self.step(needed, &standing, theirs_s, moment, &mut patience_s).await? {
+            match self.step(needed, &current, server_time_s, timing, &mut patience_s).await? {
                 Step::Again => {}
-                Step::Passed => return Ok(self.conclude(entry, change, &read, &standing)),
+                Step::Passed => return Ok(self.conclude(entry, change, &read, &current)),
                 // `Unavailable` would make the caller retry at once and delay its other work.
                 Step::NotYet(left_s) => {
-                    let why = format!("it cannot be told yet: a write that was signed before the fence may still land for {left_s} s");
+                    let why = format!("the outcome is not known yet: a write signed before the fence may still land for {left_s} s");
                     return Err(refused(&self.at, why));
                 }
             }
         }
-        Err(self.restless())
+        Err(self.contention_error())
     }
 
     /// Decides the outcome once nothing of the claim can land any more.
-    fn conclude(&self, entry: &EntryId, change: Change, read: &Reading, standing: &Reading) -> Proof {
-        let (was, is) = (&read.snapshot, &standing.snapshot);
+    fn conclude(&self, entry: &EntryId, change: Change, read: &Reading, current: &Reading) -> Proof {
+        let (was, is) = (&read.snapshot, &current.snapshot);
         if is.action_id.as_deref() == Some(entry.as_str()) {
             // The stamp was written before the change, so the change may or may not have landed.
             return if change == Change::Restart && self.resource.keeps_rollouts() && is.rollout == was.rollout {
                 Proof::Absence
             } else {
-                Proof::Neither(format!("{} bears the stamp, and does not show what was to be done", label(&self.at)))
+                Proof::Neither(format!("{} has this action's stamp but does not show its change", label(&self.at)))
             };
         }
         if (&is.action_id, is.token) != (&was.action_id, was.token) {
-            return Proof::Neither(format!("{} bears another act's stamp", label(&self.at)));
+            return Proof::Neither(format!("{} has another action's stamp", label(&self.at)));
         }
         // The previous stamp is still there, so this action never wrote its own, and no change is
         // sent without it. If there was no previous stamp, another person may have removed this
@@ -254,11 +254,11 @@ impl AwsTarget {
         if was.action_id.is_some() || as_it_was {
             Proof::Absence
         } else {
-            Proof::Neither(format!("{} was changed by somebody else since, and bears no stamp", label(&self.at)))
+            Proof::Neither(format!("{} was changed by another writer and has no stamp", label(&self.at)))
         }
     }
 
-    pub(super) fn clock_is_off(&self, moment: Moment, theirs_s: i64) -> PortError {
-        refused(&self.at, format!("this machine's clock differs from AWS's by {} s", moment.signed_s.abs_diff(theirs_s)))
+    pub(super) fn clock_skew_error(&self, timing: RequestTiming, server_time_s: i64) -> PortError {
+        refused(&self.at, format!("this machine's clock differs from AWS's by {} s", timing.signed_s.abs_diff(server_time_s)))
     }
 }

@@ -1,6 +1,6 @@
 //! Raises fences and waits until they are effective.
 
-use super::api::Moment;
+use super::api::RequestTiming;
 use super::executor::AwsTarget;
 use super::horizon::{self, Fence};
 use super::reading::Reading;
@@ -17,7 +17,7 @@ pub(super) const STEPS_MAX: usize = 12;
 pub(super) enum Step {
     /// A step was done; read the resource again.
     Again,
-    /// The patience is used up. The fence becomes effective after this many seconds.
+    /// The call has waited as long as it may. The fence becomes effective after this many seconds.
     NotYet(u64),
     /// No earlier write can land any more.
     Passed,
@@ -29,17 +29,17 @@ impl AwsTarget {
     pub(super) async fn step(
         &self,
         needed: FencingToken,
-        standing: &Reading,
-        theirs_s: i64,
-        moment: Moment,
+        current: &Reading,
+        server_time_s: i64,
+        timing: RequestTiming,
         patience_s: &mut u64,
     ) -> PortResult<Step> {
-        if !horizon::clock_agrees(moment.signed_s, theirs_s) {
-            return Err(self.clock_is_off(moment, theirs_s));
+        if !horizon::clock_agrees(timing.signed_s, server_time_s) {
+            return Err(self.clock_skew_error(timing, server_time_s));
         }
-        let tags = match horizon::fence(needed, standing.fence, standing.seen, theirs_s, self.aws.life_s) {
-            Fence::Missing => stamp::of_fence(needed),
-            Fence::Unseen(fence) => stamp::of_seen(fence, theirs_s),
+        let tags = match horizon::fence(needed, current.fence, current.seen, server_time_s, self.aws.lifetime_s) {
+            Fence::Missing => stamp::fence_tags(needed),
+            Fence::Unseen(fence) => stamp::fence_seen_tags(fence, server_time_s),
             Fence::Pending(left_s) if *patience_s > 0 => {
                 let wait_s = left_s.min(*patience_s);
                 *patience_s -= wait_s;
@@ -49,29 +49,29 @@ impl AwsTarget {
             Fence::Pending(left_s) => return Ok(Step::NotYet(left_s)),
             Fence::Passed => return Ok(Step::Passed),
         };
-        self.tag(&standing.snapshot.id, &tags, moment).await.map_err(|e| self.error(e, Call::Write))?;
+        self.tag(&current.snapshot.id, &tags, timing).await.map_err(|e| self.error(e, Call::Write))?;
         Ok(Step::Again)
     }
 
-    pub(super) fn restless(&self) -> PortError {
-        PortError::Unavailable { what: format!("fence of {}", label(&self.at)), why: "it changes all the time".to_owned() }
+    pub(super) fn contention_error(&self) -> PortError {
+        PortError::Unavailable { what: format!("fence of {}", label(&self.at)), why: format!("the resource kept changing; gave up after {STEPS_MAX} steps") }
     }
 
     pub(crate) async fn fence(&self, token: FencingToken) -> PortResult<()> {
         let mut patience_s = self.aws.patience_s;
         for _ in 0..STEPS_MAX {
-            let moment = self.aws.moment();
-            let (standing, theirs_s) = self.read(moment).await?;
-            let Some(standing) = standing else { return Ok(()) };
-            match self.step(token, &standing, theirs_s, moment, &mut patience_s).await? {
+            let timing = self.aws.timing();
+            let (current, server_time_s) = self.read(timing).await?;
+            let Some(current) = current else { return Ok(()) };
+            match self.step(token, &current, server_time_s, timing, &mut patience_s).await? {
                 Step::Again => {}
                 Step::Passed => return Ok(()),
                 Step::NotYet(left_s) => {
-                    let why = format!("the fence stands; a write that was signed before it may still land for {left_s} s");
+                    let why = format!("the fence is set, but a write signed before it may still land for {left_s} s");
                     return Err(PortError::Unavailable { what: label(&self.at), why });
                 }
             }
         }
-        Err(self.restless())
+        Err(self.contention_error())
     }
 }

@@ -4,12 +4,9 @@
 //! claim, and signs its writes with D. Suppose that a read showed a fence above the action's
 //! token at time d on AWS's clock.
 //! - An action with D after d sees the fence when it compares, and stops.
-//! - AWS refuses the writes of an action with D before d from D + life on, and
-//!   therefore from d + life on.
+//! - AWS refuses the writes of an action with D before d from D + lifetime on, and therefore from d + lifetime on.
 //!
-//! In both cases, nothing of the action lands after d + life + margin. The margin
-//! covers the difference between the two clocks, which each action checks, and reads
-//! that return slightly outdated data.
+//! In both cases, nothing of the action lands after d + lifetime + margin. The lifetime is that of a signature. The margin covers the difference between the two clocks, which each action checks, and reads that return slightly outdated data.
 
 use picket_core::scope::FencingToken;
 
@@ -35,25 +32,25 @@ pub(super) enum Fence {
 /// Returns the state of the fence at `needed` or above, for a read at `now_s` on AWS's clock.
 pub(super) fn fence(
     needed: FencingToken,
-    standing: Option<FencingToken>,
+    current: Option<FencingToken>,
     seen: Option<(FencingToken, i64)>,
     now_s: i64,
-    life_s: u64,
+    lifetime_s: u64,
 ) -> Fence {
-    let Some(standing) = standing.filter(|standing| *standing >= needed) else { return Fence::Missing };
+    let Some(current) = current.filter(|current| *current >= needed) else { return Fence::Missing };
     // The recorded time may belong to a higher fence. That is safe, because it is later
     // than the time of this one.
     let Some((_, since_s)) = seen.filter(|(fence, at)| *fence >= needed && *at <= now_s.saturating_add(MARGIN_S)) else {
-        return Fence::Unseen(standing);
+        return Fence::Unseen(current);
     };
-    let life_s = i64::try_from(life_s).unwrap_or(i64::MAX);
-    let left = since_s.saturating_add(life_s).saturating_add(MARGIN_S).saturating_sub(now_s);
+    let lifetime_s = i64::try_from(lifetime_s).unwrap_or(i64::MAX);
+    let left = since_s.saturating_add(lifetime_s).saturating_add(MARGIN_S).saturating_sub(now_s);
     u64::try_from(left).ok().filter(|left| *left > 0).map_or(Fence::Passed, Fence::Pending)
 }
 
 /// Returns true if the clocks agree well enough for an action.
-pub(super) fn clock_agrees(ours_s: i64, theirs_s: i64) -> bool {
-    ours_s.abs_diff(theirs_s) <= SKEW_MAX_S.unsigned_abs()
+pub(super) fn clock_agrees(local_time_s: i64, server_time_s: i64) -> bool {
+    local_time_s.abs_diff(server_time_s) <= SKEW_MAX_S.unsigned_abs()
 }
 
 #[cfg(test)]
@@ -73,16 +70,16 @@ mod tests {
     }
 
     #[test]
-    fn a_higher_fence_holds_for_a_lower_need_and_not_the_other_way_round() {
+    fn only_equal_or_higher_fence_counts() {
         assert_eq!(fence(T(8), Some(T(9)), Some((T(9), 1000)), 5000, 900), Fence::Passed);
         assert_eq!(fence(T(9), Some(T(9)), Some((T(8), 1000)), 5000, 900), Fence::Unseen(T(9)));
         // The recorded fence is no longer set.
         assert_eq!(fence(T(9), Some(T(8)), Some((T(9), 1000)), 5000, 900), Fence::Missing);
-        assert_eq!(fence(T(8), Some(T(8)), Some((T(8), 9000)), 1000, 900), Fence::Unseen(T(8)), "a time to come is none");
+        assert_eq!(fence(T(8), Some(T(8)), Some((T(8), 9000)), 1000, 900), Fence::Unseen(T(8)), "a future time is ignored");
     }
 
     #[test]
-    fn a_clock_that_is_off_is_noticed() {
+    fn detects_clock_skew() {
         assert!(clock_agrees(1000, 1060) && clock_agrees(1060, 1000));
         assert!(!clock_agrees(1000, 1061) && !clock_agrees(1061, 1000));
     }

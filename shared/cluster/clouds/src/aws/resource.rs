@@ -1,6 +1,6 @@
 //! A common interface for the two kinds of AWS resources.
 
-use super::api::{Api, Moment, Reply};
+use super::api::{Api, RequestTiming, Reply};
 use super::error::Failure;
 use super::reading::Reading;
 use super::{autoscaling, ecs};
@@ -24,27 +24,27 @@ impl Resource {
     }
 
     /// Returns `None` in the reply if the resource does not exist.
-    pub(super) async fn read(&self, api: &Api, moment: Moment) -> Result<Reply<Option<Reading>>, Failure> {
+    pub(super) async fn read(&self, api: &Api, timing: RequestTiming) -> Result<Reply<Option<Reading>>, Failure> {
         match self {
-            Self::Ecs { region, cluster, service } => ecs::read(api, region, cluster, service, moment).await,
-            Self::Asg { region, group, .. } => autoscaling::read(api, region, group, moment).await,
+            Self::Ecs { region, cluster, service } => ecs::read(api, region, cluster, service, timing).await,
+            Self::Asg { region, group, .. } => autoscaling::read(api, region, group, timing).await,
         }
     }
 
     /// Sets tags and keeps all others.
-    pub(super) async fn tag(&self, api: &Api, id: &str, tags: &[(&'static str, String)], moment: Moment) -> Result<(), Failure> {
+    pub(super) async fn tag(&self, api: &Api, id: &str, tags: &[(&'static str, String)], timing: RequestTiming) -> Result<(), Failure> {
         match self {
-            Self::Ecs { region, .. } => ecs::tag(api, region, id, tags, moment).await,
-            Self::Asg { region, group, .. } => autoscaling::tag(api, region, group, tags, moment).await,
+            Self::Ecs { region, .. } => ecs::tag(api, region, id, tags, timing).await,
+            Self::Asg { region, group, .. } => autoscaling::tag(api, region, group, tags, timing).await,
         }
     }
 
     /// Performs the write with the effect. For a restart, returns the id of the new rollout.
-    pub(super) async fn change(&self, api: &Api, change: Change, moment: Moment) -> Result<Option<String>, Failure> {
+    pub(super) async fn change(&self, api: &Api, change: Change, timing: RequestTiming) -> Result<Option<String>, Failure> {
         match self {
-            Self::Ecs { region, cluster, service } => ecs::change(api, region, cluster, service, change, moment).await,
+            Self::Ecs { region, cluster, service } => ecs::change(api, region, cluster, service, change, timing).await,
             Self::Asg { region, group, min_healthy_percentage } => {
-                autoscaling::change(api, region, group, change, *min_healthy_percentage, moment).await
+                autoscaling::change(api, region, group, change, *min_healthy_percentage, timing).await
             }
         }
     }

@@ -3,8 +3,8 @@
 
 use super::credentials::Keys;
 use super::xml;
-use crate::error::{CloudError, words};
-use crate::http::{Answer, Http, is_near};
+use crate::error::{CloudError, sanitize};
+use crate::http::{Response, Http, is_local};
 use crate::secret::{Secret, read_file};
 use crate::settings::{AwsCredentialsFrom, AwsEndpoints};
 use reqwest::Method;
@@ -12,7 +12,7 @@ use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 const METADATA: &str = "http://169.254.169.254";
 const CONTAINER_HOST: &str = "http://169.254.170.2";
 const METADATA_TOKEN_LIFE_S: &str = "21600";
@@ -67,7 +67,7 @@ impl Sources {
         match &self.source {
             Source::Fixed(keys) => Ok(keys.clone()),
             Source::File { path, profile } => {
-                profile_of(&read_file(path).await?, profile).ok_or_else(|| format!("{}: no keys of `{profile}`", path.display()))
+                profile_of(&read_file(path).await?, profile).ok_or_else(|| format!("{}: no keys for profile `{profile}`", path.display()))
             }
             Source::WebIdentity { sts, role_arn, token_file } => self.assume(sts, role_arn, &read_file(token_file).await?).await,
             Source::Container { url, authorization, authorization_file } => {
@@ -80,15 +80,15 @@ impl Sources {
                     Some(authorization) => request.header("authorization", authorization.reveal()),
                     None => request,
                 };
-                of_json(&self.ask(request, "the container's credentials endpoint").await?)
+                of_json(&self.send(request, "the container's credentials endpoint").await?)
             }
             Source::Instance { url } => self.instance(url).await,
         }
     }
 
-    async fn ask(&self, request: reqwest::RequestBuilder, whom: &str) -> Result<Answer, String> {
-        let answer = self.http.send(request, LIMIT).await.map_err(|e| format!("{whom}: {e:?}"))?;
-        if answer.status == 200 { Ok(answer) } else { Err(format!("{whom} answered HTTP {}", answer.status)) }
+    async fn send(&self, request: reqwest::RequestBuilder, endpoint: &str) -> Result<Response, String> {
+        let response = self.http.send(request, TIMEOUT).await.map_err(|e| format!("{endpoint}: {e:?}"))?;
+        if response.status == 200 { Ok(response) } else { Err(format!("{endpoint} answered HTTP {}", response.status)) }
     }
 
     async fn assume(&self, sts: &str, role_arn: &str, token: &str) -> Result<Keys, String> {
@@ -101,11 +101,11 @@ impl Sources {
         ];
         let request = self.http.request(Method::POST, sts);
         let request = request.header("content-type", "application/x-www-form-urlencoded").body(super::form(&form));
-        let answer = self.ask(request, "STS").await?;
-        let body = String::from_utf8(answer.body).map_err(|_| "STS answered no text")?;
+        let response = self.send(request, "STS").await?;
+        let body = String::from_utf8(response.body).map_err(|_| "the STS response is not UTF-8")?;
         let document = xml::document(&body)?;
-        let found = xml::anywhere(&document, "Credentials").ok_or("STS answered without credentials")?;
-        let text = |name: &str| xml::text(found, name).map(str::to_owned).ok_or_else(|| format!("STS answered without {name}"));
+        let found = xml::find_descendant(&document, "Credentials").ok_or("the STS response has no credentials")?;
+        let text = |name: &str| xml::text(found, name).map(str::to_owned).ok_or_else(|| format!("the STS response has no {name}"));
         Ok(Keys {
             id: text("AccessKeyId")?,
             secret: Secret::new(text("SecretAccessKey")?),
@@ -116,17 +116,17 @@ impl Sources {
 
     /// Uses the Instance Metadata Service, version 2, which needs a session token first.
     async fn instance(&self, url: &str) -> Result<Keys, String> {
-        let whom = "the instance's metadata service";
+        let endpoint = "the instance's metadata service";
         let request = self.http.request(Method::PUT, &format!("{url}/latest/api/token"));
-        let session = self.ask(request.header("x-aws-ec2-metadata-token-ttl-seconds", METADATA_TOKEN_LIFE_S), whom).await?;
-        let session = Secret::new(String::from_utf8(session.body).map_err(|_| format!("{whom} answered no text"))?);
+        let session = self.send(request.header("x-aws-ec2-metadata-token-ttl-seconds", METADATA_TOKEN_LIFE_S), endpoint).await?;
+        let session = Secret::new(String::from_utf8(session.body).map_err(|_| format!("{endpoint} returned invalid UTF-8"))?);
         let get = |path: &str| {
             let request = self.http.request(Method::GET, &format!("{url}/latest/meta-data/iam/security-credentials/{path}"));
-            self.ask(request.header("x-aws-ec2-metadata-token", session.reveal()), whom)
+            self.send(request.header("x-aws-ec2-metadata-token", session.reveal()), endpoint)
         };
-        let roles = String::from_utf8(get("").await?.body).map_err(|_| format!("{whom} answered no text"))?;
+        let roles = String::from_utf8(get("").await?.body).map_err(|_| format!("{endpoint} returned invalid UTF-8"))?;
         let role = roles.lines().next().map(str::trim).filter(|role| is_role(role));
-        of_json(&get(role.ok_or_else(|| format!("{whom} names no role: the instance has no profile"))?).await?)
+        of_json(&get(role.ok_or_else(|| format!("{endpoint} returned no role: the instance has no profile"))?).await?)
     }
 }
 
@@ -164,11 +164,11 @@ fn sts(endpoints: &AwsEndpoints, region: &str) -> String {
 fn container(env: Environment<'_>) -> Result<Option<Source>, CloudError> {
     let url = match (env("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), env("AWS_CONTAINER_CREDENTIALS_FULL_URI")) {
         (Some(path), _) if path.starts_with('/') => format!("{CONTAINER_HOST}{path}"),
-        (None, Some(url)) if is_near(&url) || url.starts_with("https://") => url,
+        (None, Some(url)) if is_local(&url) || url.starts_with("https://") => url,
         (None, None) => return Ok(None),
         _ => {
             let what = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI, AWS_CONTAINER_CREDENTIALS_FULL_URI";
-            return Err(CloudError::new(what, "expected a path, or an https address or one of this machine"));
+            return Err(CloudError::new(what, "expected a path, an https URL or a local URL"));
         }
     };
     Ok(Some(Source::Container {
@@ -180,22 +180,22 @@ fn container(env: Environment<'_>) -> Result<Option<Source>, CloudError> {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Answered {
+struct CredentialsResponse {
     access_key_id: String,
     secret_access_key: String,
     token: Option<String>,
     expiration: Option<String>,
 }
 
-fn of_json(answer: &Answer) -> Result<Keys, String> {
+fn of_json(response: &Response) -> Result<Keys, String> {
     // serde's error message could contain parts of the credentials.
-    let read: Answered = serde_json::from_slice(&answer.body).map_err(|e| format!("the credentials cannot be read (line {})", e.line()))?;
+    let read: CredentialsResponse = serde_json::from_slice(&response.body).map_err(|e| format!("the credentials cannot be read (line {})", e.line()))?;
     let expires_s = read.expiration.as_deref().map(seconds).transpose()?;
     Ok(Keys { id: read.access_key_id, secret: Secret::new(read.secret_access_key), token: read.token.map(Secret::new), expires_s })
 }
 
 fn seconds(text: &str) -> Result<i64, String> {
-    text.parse::<jiff::Timestamp>().map(jiff::Timestamp::as_second).map_err(|_| format!("`{}` is no time", words(text)))
+    text.parse::<jiff::Timestamp>().map(jiff::Timestamp::as_second).map_err(|_| format!("`{}` is not a timestamp", sanitize(text)))
 }
 
 /// Reads the credentials of one profile in a shared credentials file.
@@ -244,7 +244,7 @@ mod tests {
         assert!(matches!(source(&auto, &[]), Ok(Source::Instance { .. })));
         assert!(source(&AwsCredentialsFrom::Environment, &pod).is_err());
         let evil = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://evil.example.com/")];
-        assert!(source(&AwsCredentialsFrom::Container, &evil).is_err(), "keys are not asked for there");
+        assert!(source(&AwsCredentialsFrom::Container, &evil).is_err(), "remote plain HTTP is rejected");
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(super) struct Stamp {
     pub token: Option<FencingToken>,
     pub fence: Option<FencingToken>,
     pub seen: Option<(FencingToken, i64)>,
-    pub hands_off: bool,
+    pub unmanaged: bool,
 }
 
 impl Stamp {
@@ -43,7 +43,7 @@ impl Stamp {
                 FENCE_SEEN => {
                     stamp.seen = value.split_once('@').and_then(|(fence, at)| Some((token(fence)?, at.parse().ok()?)));
                 }
-                MANAGED => stamp.hands_off = value == "false",
+                MANAGED => stamp.unmanaged = value == "false",
                 _ => {}
             }
         }
@@ -52,22 +52,22 @@ impl Stamp {
 }
 
 /// Returns the tags of an action.
-pub(super) fn of_act(entry: &EntryId, token: FencingToken) -> Vec<(&'static str, String)> {
+pub(super) fn action_tags(entry: &EntryId, token: FencingToken) -> Vec<(&'static str, String)> {
     vec![(ACTION_ID, entry.to_string()), (FENCING_TOKEN, token.to_string())]
 }
 
 /// Returns the tag of a fence.
-pub(super) fn of_fence(fence: FencingToken) -> Vec<(&'static str, String)> {
+pub(super) fn fence_tags(fence: FencingToken) -> Vec<(&'static str, String)> {
     vec![(FENCE, fence.to_string())]
 }
 
 /// Returns the tag with the time at which a fence was first read.
-pub(super) fn of_seen(fence: FencingToken, at_s: i64) -> Vec<(&'static str, String)> {
+pub(super) fn fence_seen_tags(fence: FencingToken, at_s: i64) -> Vec<(&'static str, String)> {
     vec![(FENCE_SEEN, format!("{fence}@{at_s}"))]
 }
 
 /// Returns true if the entry's id is valid as a tag value.
-pub(super) fn fits(entry: &EntryId) -> bool {
+pub(super) fn is_valid_tag_value(entry: &EntryId) -> bool {
     let text = entry.as_str();
     (1..=VALUE_MAX).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || "+-=._:/@".contains(c))
 }
@@ -83,20 +83,20 @@ mod tests {
 
     #[test]
     fn tags_are_read_back() {
-        let tags = [of_act(&"act-1".into(), FencingToken(7)), of_fence(FencingToken(9)), of_seen(FencingToken(9), 1_700_000_000)].concat();
+        let tags = [action_tags(&"act-1".into(), FencingToken(7)), fence_tags(FencingToken(9)), fence_seen_tags(FencingToken(9), 1_700_000_000)].concat();
         let stamp = Stamp::of(tags.iter().map(|(key, value)| (*key, value.as_str())).chain([("owner", "shop"), (MANAGED, "false")]));
         assert_eq!(stamp.action_id.as_deref(), Some("act-1"));
         assert_eq!((stamp.token, stamp.fence), (Some(FencingToken(7)), Some(FencingToken(9))));
         assert_eq!(stamp.seen, Some((FencingToken(9), 1_700_000_000)));
-        assert!(stamp.hands_off);
+        assert!(stamp.unmanaged);
         assert_eq!(Stamp::of([(FENCE_SEEN, "nonsense"), (FENCE, "-1")].into_iter()), Stamp::default());
     }
 
     #[test]
-    fn an_id_that_is_no_tag_is_found_before_anything_is_sent() {
-        assert!(fits(&"act-1".into()));
+    fn rejects_invalid_tag_values() {
+        assert!(is_valid_tag_value(&"act-1".into()));
         for bad in ["", "act 1\n", "act-é"] {
-            assert!(!fits(&bad.into()), "{bad}");
+            assert!(!is_valid_tag_value(&bad.into()), "{bad}");
         }
     }
 }

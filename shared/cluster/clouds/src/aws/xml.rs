@@ -8,7 +8,7 @@ const NODES_MAX: u32 = 200_000;
 /// Parses a document. Documents with a DTD are refused.
 pub(super) fn document(text: &str) -> Result<Document<'_>, String> {
     let options = ParsingOptions { allow_dtd: false, nodes_limit: NODES_MAX, ..ParsingOptions::default() };
-    Document::parse_with_options(text, options).map_err(|e| format!("the answer is no XML: {e}"))
+    Document::parse_with_options(text, options).map_err(|e| format!("the response is not valid XML: {e}"))
 }
 
 /// Returns the first child with this name.
@@ -17,7 +17,7 @@ pub(super) fn child<'a, 'd>(node: Node<'a, 'd>, name: &str) -> Option<Node<'a, '
 }
 
 /// Returns the first element with this name at any depth.
-pub(super) fn anywhere<'a, 'd>(document: &'a Document<'d>, name: &str) -> Option<Node<'a, 'd>> {
+pub(super) fn find_descendant<'a, 'd>(document: &'a Document<'d>, name: &str) -> Option<Node<'a, 'd>> {
     document.descendants().find(|node| node.tag_name().name() == name)
 }
 
@@ -41,12 +41,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_are_read_and_entities_are_not() {
+    fn parses_lists_and_rejects_entities() {
         let text = r#"<A xmlns="x"><B><member><C>1</C></member><member><C> 2 </C></member></B></A>"#;
         let document = document(text).unwrap();
         let numbers: Vec<_> = members(document.root_element(), "B").filter_map(|member| number(member, "C")).collect();
         assert_eq!(numbers, [1, 2]);
-        assert!(anywhere(&document, "C").is_some());
+        assert!(find_descendant(&document, "C").is_some());
         assert!(super::document(r#"<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>"#).is_err());
         assert!(super::document("<a>").is_err());
     }

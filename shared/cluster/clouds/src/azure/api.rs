@@ -2,8 +2,8 @@
 
 use super::credentials::Credentials;
 use crate::clock::Clock;
-use crate::error::{Call, unanswered};
-use crate::http::{Answer, Http};
+use crate::error::{Call, transport_error};
+use crate::http::{Response, Http};
 use crate::settings::CloudSettings;
 use picket_core::ports::{PortError, PortResult};
 use reqwest::Method;
@@ -35,39 +35,39 @@ impl Api {
     }
 
     /// Reads a resource. Returns the response whatever its status.
-    pub(super) async fn get(&self, what: &str, path: &str, version: &str, until: Instant) -> PortResult<Answer> {
+    pub(super) async fn get(&self, what: &str, path: &str, version: &str, until: Instant) -> PortResult<Response> {
         let request = self.http.request(Method::GET, &format!("{}{path}", self.management)).query(&[("api-version", version)]);
         self.send(what, Call::Read, request, until).await
     }
 
     /// Reads the state of an operation at the URL from a write's response.
-    pub(super) async fn follow(&self, what: &str, url: &str, until: Instant) -> PortResult<Answer> {
+    pub(super) async fn poll_operation(&self, what: &str, url: &str, until: Instant) -> PortResult<Response> {
         if !self.is_ours(url) {
             return Err(PortError::Refused {
                 what: what.to_owned(),
-                why: "the operation is said to be followed at another host".to_owned(),
+                why: "the operation's status URL points to another host".to_owned(),
             });
         }
         self.send(what, Call::Read, self.http.request(Method::GET, url), until).await
     }
 
     /// Sends a write. Returns the response whatever its status.
-    pub(super) async fn write(&self, what: &str, path: &str, version: &str, write: Write<'_>, until: Instant) -> PortResult<Answer> {
+    pub(super) async fn write(&self, what: &str, path: &str, version: &str, write: Write<'_>, until: Instant) -> PortResult<Response> {
         let request = self.http.request(write.method, &format!("{}{path}", self.management)).query(&[("api-version", version)]);
         self.send(what, Call::Write, request.header("if-match", write.if_match).json(write.body), until).await
     }
 
-    async fn send(&self, what: &str, call: Call, request: reqwest::RequestBuilder, until: Instant) -> PortResult<Answer> {
+    async fn send(&self, what: &str, call: Call, request: reqwest::RequestBuilder, until: Instant) -> PortResult<Response> {
         let token = self.credentials.get().await?;
         let limit = self.timeout.min(until.saturating_duration_since(Instant::now()));
         if limit.is_zero() {
-            return Err(PortError::Timeout { what: format!("{what}: nothing was sent, the time is up") });
+            return Err(PortError::Timeout { what: format!("{what}: the deadline passed before the request was sent") });
         }
-        let answer = self.http.send(request.bearer_auth(token.reveal()), limit).await.map_err(|e| unanswered(what, call, e))?;
-        if answer.status == 401 {
+        let response = self.http.send(request.bearer_auth(token.reveal()), limit).await.map_err(|e| transport_error(what, call, e))?;
+        if response.status == 401 {
             self.credentials.discard(&token).await;
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Returns true if the URL belongs to the configured host. The token must

@@ -13,14 +13,14 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// Tokens are renewed this long before they expire.
-const EARLY_S: i64 = 300;
-const LIMIT: Duration = Duration::from_secs(5);
+const REFRESH_MARGIN_S: i64 = 300;
+const TIMEOUT: Duration = Duration::from_secs(5);
 const ASSERTION: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
 /// The API version for tokens of the metadata service.
 const METADATA_VERSION: &str = "2018-02-01";
 
 #[derive(Clone, Debug)]
-struct Held {
+struct CachedToken {
     token: Secret,
     expires_s: i64,
 }
@@ -30,7 +30,7 @@ pub(super) struct Credentials {
     http: Http,
     settings: AzureSettings,
     clock: Arc<dyn Clock>,
-    held: Mutex<Option<Held>>,
+    cached: Mutex<Option<CachedToken>>,
 }
 
 impl std::fmt::Debug for Credentials {
@@ -40,7 +40,7 @@ impl std::fmt::Debug for Credentials {
 }
 
 #[derive(Deserialize)]
-struct Answered {
+struct CredentialsResponse {
     access_token: String,
     /// The login endpoint returns a number, the metadata service a string.
     expires_in: Value,
@@ -48,21 +48,21 @@ struct Answered {
 
 impl Credentials {
     pub(super) fn new(http: Http, settings: AzureSettings, clock: Arc<dyn Clock>) -> Self {
-        Self { http, settings, clock, held: Mutex::new(None) }
+        Self { http, settings, clock, cached: Mutex::new(None) }
     }
 
     /// Returns a token. If a new one is needed, one caller fetches it while the others wait.
     pub(super) async fn get(&self) -> PortResult<Secret> {
-        let mut held = self.held.lock().await;
+        let mut cached = self.cached.lock().await;
         let now = self.clock.now_s();
-        if let Some(held) = held.as_ref().filter(|held| held.expires_s - EARLY_S > now) {
-            return Ok(held.token.clone());
+        if let Some(cached) = cached.as_ref().filter(|cached| cached.expires_s - REFRESH_MARGIN_S > now) {
+            return Ok(cached.token.clone());
         }
         match self.fetch(now).await {
-            Ok(fresh) => Ok(held.insert(fresh).token.clone()),
+            Ok(fresh) => Ok(cached.insert(fresh).token.clone()),
             // Keep using the old token until it expires.
-            Err(why) => match held.as_ref().filter(|held| held.expires_s > now) {
-                Some(held) => Ok(held.token.clone()),
+            Err(why) => match cached.as_ref().filter(|cached| cached.expires_s > now) {
+                Some(cached) => Ok(cached.token.clone()),
                 None => Err(PortError::Unavailable { what: "Azure credentials".to_owned(), why }),
             },
         }
@@ -70,14 +70,14 @@ impl Credentials {
 
     /// Drops a token that Azure refused, so that the next call fetches a new one.
     pub(super) async fn discard(&self, refused: &Secret) {
-        let mut held = self.held.lock().await;
-        if held.as_ref().is_some_and(|held| held.token == *refused) {
-            *held = None;
+        let mut cached = self.cached.lock().await;
+        if cached.as_ref().is_some_and(|cached| cached.token == *refused) {
+            *cached = None;
         }
     }
 
-    async fn fetch(&self, now: i64) -> Result<Held, String> {
-        let (whom, request) = match &self.settings.credentials {
+    async fn fetch(&self, now: i64) -> Result<CachedToken, String> {
+        let (endpoint, request) = match &self.settings.credentials {
             AzureCredentialsFrom::WorkloadIdentity { tenant, client, token_file } => {
                 let assertion = read_file(token_file).await?;
                 (
@@ -97,20 +97,20 @@ impl Credentials {
                 ("the machine's metadata service", self.http.request(Method::GET, &url).query(&query).header("metadata", "true"))
             }
         };
-        let answer = self.http.send(request, LIMIT).await.map_err(|e| format!("{whom}: {e:?}"))?;
-        if answer.status != 200 {
-            return Err(format!("{whom} answered HTTP {}", answer.status));
+        let response = self.http.send(request, TIMEOUT).await.map_err(|e| format!("{endpoint}: {e:?}"))?;
+        if response.status != 200 {
+            return Err(format!("{endpoint} answered HTTP {}", response.status));
         }
         // serde's error message could contain parts of the token.
-        let read: Answered = serde_json::from_slice(&answer.body).map_err(|e| format!("{whom}: no token (line {})", e.line()))?;
-        let life_s =
-            read.expires_in.as_i64().or_else(|| read.expires_in.as_str()?.parse().ok()).ok_or_else(|| format!("{whom}: no lifetime"))?;
-        Ok(Held { token: Secret::new(read.access_token), expires_s: now.saturating_add(life_s) })
+        let read: CredentialsResponse = serde_json::from_slice(&response.body).map_err(|e| format!("{endpoint}: no token (line {})", e.line()))?;
+        let lifetime_s =
+            read.expires_in.as_i64().or_else(|| read.expires_in.as_str()?.parse().ok()).ok_or_else(|| format!("{endpoint}: no lifetime"))?;
+        Ok(CachedToken { token: Secret::new(read.access_token), expires_s: now.saturating_add(lifetime_s) })
     }
 
     fn login(&self, tenant: &str, client: &str, proof: &[(&str, &str)]) -> Result<reqwest::RequestBuilder, String> {
         let mut url = reqwest::Url::parse(&self.settings.endpoints.login).map_err(|e| e.to_string())?;
-        url.path_segments_mut().map_err(|()| "the login endpoint is no base")?.pop_if_empty().extend([tenant, "oauth2", "v2.0", "token"]);
+        url.path_segments_mut().map_err(|()| "the login endpoint is not a valid base URL")?.pop_if_empty().extend([tenant, "oauth2", "v2.0", "token"]);
         let scope = format!("{}/.default", self.settings.endpoints.management);
         let mut form = reqwest::Url::parse("http://form/").map_err(|e| e.to_string())?;
         form.query_pairs_mut()

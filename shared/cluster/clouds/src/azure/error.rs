@@ -1,7 +1,7 @@
 //! Converts errors of the Azure Resource Manager into port errors.
 
-use crate::error::{Call, server_side, words};
-use crate::http::Answer;
+use crate::error::{Call, server_side, sanitize};
+use crate::http::Response;
 use picket_core::ports::PortError;
 use serde_json::Value;
 
@@ -9,16 +9,16 @@ use serde_json::Value;
 const BACK_OFF_S: u64 = 5;
 
 /// Converts an error response.
-pub(super) fn port_error(what: &str, call: Call, answer: &Answer) -> PortError {
-    let (code, message) = read(&answer.body);
-    let (what, why) = (what.to_owned(), format!("{code}: {message} (HTTP {})", answer.status));
-    match answer.status {
+pub(super) fn port_error(what: &str, call: Call, response: &Response) -> PortError {
+    let (code, message) = read(&response.body);
+    let (what, why) = (what.to_owned(), format!("{code}: {message} (HTTP {})", response.status));
+    match response.status {
         404 | 410 => PortError::NotFound { what },
         412 => PortError::Conflict { what },
         // 409 means that another operation is in progress, or that the resource is locked.
         409 if code.contains("Lock") => PortError::Refused { what, why },
         409 => PortError::Unavailable { what, why },
-        429 => PortError::Full { what, retry_after_ms: answer.retry_after_s().unwrap_or(BACK_OFF_S) * 1000 },
+        429 => PortError::Full { what, retry_after_ms: response.retry_after_s().unwrap_or(BACK_OFF_S) * 1000 },
         500.. => server_side(&what, call, why),
         _ => PortError::Refused { what, why },
     }
@@ -28,7 +28,7 @@ fn read(body: &[u8]) -> (String, String) {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
     // Compute wraps the error in `error`; AKS does not always.
     let error = body.get("error").unwrap_or(&body);
-    let text = |name: &str| words(error.get(name).and_then(Value::as_str).unwrap_or_default());
+    let text = |name: &str| sanitize(error.get(name).and_then(Value::as_str).unwrap_or_default());
     (text("code"), text("message"))
 }
 
@@ -41,11 +41,11 @@ mod tests {
         if let Some(after) = retry_after {
             headers.insert("retry-after", after.parse().unwrap());
         }
-        port_error("x", Call::Write, &Answer { status, headers, body: body.as_bytes().to_vec() })
+        port_error("x", Call::Write, &Response { status, headers, body: body.as_bytes().to_vec() })
     }
 
     #[test]
-    fn every_status_means_something_else() {
+    fn maps_statuses_to_errors() {
         assert!(matches!(meaning(412, "", None), PortError::Conflict { .. }));
         assert!(matches!(meaning(404, "", None), PortError::NotFound { .. }));
         assert!(matches!(meaning(409, r#"{"error":{"code":"OperationNotAllowed"}}"#, None), PortError::Unavailable { .. }));

@@ -2,15 +2,15 @@
 
 use super::api::{Api, Write};
 use super::error::port_error;
-use super::operation::{Progress, follow};
+use super::operation::{Progress, poll_operation};
 use super::permissions;
 use super::resource::{Reading, Resource};
 use super::stamp;
 use crate::clock::Clock;
 use crate::error::Call;
-use crate::http::{Answer, Http};
+use crate::http::{Response, Http};
 use crate::object::{label, object, refused};
-use crate::plan::{self, Change, Made, above};
+use crate::plan::{self, Change, AppliedChange, fence_above};
 use crate::settings::{CloudSettings, CloudTarget};
 use crate::snapshot::Snapshot;
 use picket_core::claim::ClaimedAction;
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How often a fence is tried on a resource that keeps changing, before the attempt fails.
-const TRIES: usize = 5;
+const ATTEMPTS_MAX: usize = 5;
 
 /// The Azure client, shared by all targets of a cluster.
 #[derive(Clone)]
@@ -56,22 +56,22 @@ pub(crate) struct AzureTarget {
 }
 
 impl AzureTarget {
-    fn until(&self) -> Instant {
+    fn write_deadline(&self) -> Instant {
         Instant::now() + self.azure.write_timeout
     }
 
     /// Reads the resource. Returns `None` if it does not exist.
     async fn read(&self) -> PortResult<Option<Reading>> {
         let what = label(&self.at);
-        let answer = self.azure.api.get(&what, self.resource.path(), self.resource.api_version(), self.until()).await?;
-        if answer.status != 200 {
-            return match port_error(&what, Call::Read, &answer) {
+        let response = self.azure.api.get(&what, self.resource.path(), self.resource.api_version(), self.write_deadline()).await?;
+        if response.status != 200 {
+            return match port_error(&what, Call::Read, &response) {
                 PortError::NotFound { .. } => Ok(None),
                 error => Err(error),
             };
         }
-        let damaged = |why: String| PortError::Damaged { what: format!("what Azure says of {what}"), why };
-        let body: Value = serde_json::from_slice(&answer.body).map_err(|e| damaged(e.to_string()))?;
+        let damaged = |why: String| PortError::Damaged { what: format!("Azure's response for {what}"), why };
+        let body: Value = serde_json::from_slice(&response.body).map_err(|e| damaged(e.to_string()))?;
         self.resource.read(&body).map(Some).map_err(damaged)
     }
 
@@ -81,47 +81,47 @@ impl AzureTarget {
 
     /// Checks that the credentials allow writing. If the permissions cannot be read, the
     /// write itself will show it.
-    async fn may_write(&self) -> PortResult<()> {
+    async fn check_write_permission(&self) -> PortResult<()> {
         let path = format!("{}/providers/Microsoft.Authorization/permissions", self.resource.path());
-        let answer = self.azure.api.get(&label(&self.at), &path, permissions::VERSION, self.until()).await?;
-        let list: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        match permissions::allow(&list, self.resource.write_action()).filter(|_| answer.status == 200) {
+        let response = self.azure.api.get(&label(&self.at), &path, permissions::VERSION, self.write_deadline()).await?;
+        let list: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        match permissions::allow(&list, self.resource.write_action()).filter(|_| response.status == 200) {
             Some(false) => Err(refused(&self.at, format!("the actuator's credentials do not allow {}", self.resource.write_action()))),
             Some(true) | None => Ok(()),
         }
     }
 
     /// Performs a compare-and-set on the version in `reading`.
-    async fn write(&self, reading: &Reading, size: Option<u32>, tags: &Map<String, Value>, until: Instant) -> PortResult<Answer> {
+    async fn write(&self, reading: &Reading, size: Option<u32>, tags: &Map<String, Value>, until: Instant) -> PortResult<Response> {
         if tags.len() > stamp::TAGS_MAX {
             return Err(refused(&self.at, format!("it would have more than {} tags", stamp::TAGS_MAX)));
         }
         let (method, body) = self.resource.write(reading, size, tags);
         let what = label(&self.at);
         let write = Write { method, if_match: &reading.version, body: &body };
-        let answer = self.azure.api.write(&what, self.resource.path(), self.resource.api_version(), write, until).await?;
-        if matches!(answer.status, 200..=202) { Ok(answer) } else { Err(port_error(&what, Call::Write, &answer)) }
+        let response = self.azure.api.write(&what, self.resource.path(), self.resource.api_version(), write, until).await?;
+        if matches!(response.status, 200..=202) { Ok(response) } else { Err(port_error(&what, Call::Write, &response)) }
     }
 
     fn change_of(&self, work: &Work, reading: &Reading) -> PortResult<u32> {
         match plan::change(work, &self.at, &self.target, &reading.snapshot).map_err(|why| refused(&self.at, why))? {
             Change::Size(size) => Ok(size),
-            Change::Restart => Err(refused(&self.at, "it is not restarted")),
+            Change::Restart => Err(refused(&self.at, "restarts are not supported")),
         }
     }
 
     fn reading_of(&self, before: &Before) -> PortResult<Reading> {
         if before.object != self.at {
-            return Err(refused(&self.at, "what was read is of another object"));
+            return Err(refused(&self.at, "the prepared state belongs to another object"));
         }
         serde_json::from_value(before.content.clone())
-            .map_err(|e| PortError::Damaged { what: format!("what was read of {}", label(&self.at)), why: e.to_string() })
+            .map_err(|e| PortError::Damaged { what: format!("the prepared state of {}", label(&self.at)), why: e.to_string() })
     }
 
     pub(crate) async fn prepare(&self, work: &Work) -> PortResult<Before> {
         let reading = self.read().await?.ok_or_else(|| PortError::NotFound { what: label(&self.at) })?;
         self.change_of(work, &reading)?;
-        self.may_write().await?;
+        self.check_write_permission().await?;
         let content = serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
         Ok(Before { object: self.at.clone(), resource_version: reading.version, token: reading.snapshot.token, content })
     }
@@ -129,17 +129,17 @@ impl AzureTarget {
     pub(crate) async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
         let entry = claimed.entry();
         let reading = self.reading_of(before)?;
-        if before.token.is_some_and(|standing| standing > claimed.token()) {
+        if before.token.is_some_and(|existing| existing > claimed.token()) {
             return Err(refused(&self.at, "it has accepted a higher fencing token"));
         }
-        if !stamp::fits(entry) {
-            return Err(refused(&self.at, "the entry's id cannot be a tag"));
+        if !stamp::is_valid_tag_value(entry) {
+            return Err(refused(&self.at, "the entry's id is not a valid tag value"));
         }
         let size = self.change_of(claimed.work(), &reading)?;
-        let until = self.until();
-        let accepted = self.write(&reading, Some(size), &stamp::with_act(&reading.tags, entry, claimed.token()), until).await?;
-        if let Progress::Failed(why) = follow(&self.azure.api, &label(&self.at), &accepted, until).await {
-            return Err(refused(&self.at, format!("the operation was accepted and came to nothing: {why}")));
+        let until = self.write_deadline();
+        let accepted = self.write(&reading, Some(size), &stamp::with_action(&reading.tags, entry, claimed.token()), until).await?;
+        if let Progress::Failed(why) = poll_operation(&self.azure.api, &label(&self.at), &accepted, until).await {
+            return Err(refused(&self.at, format!("Azure accepted the operation, but it failed: {why}")));
         }
         let body: Value = serde_json::from_slice(&accepted.body).unwrap_or_default();
         let version = self.resource.read(&body).map(|made| made.version).unwrap_or_default();
@@ -147,7 +147,7 @@ impl AzureTarget {
     }
 
     fn receipt(&self, entry: &EntryId, reading: &Reading, size: u32, version: String, now: Timestamp) -> Receipt {
-        plan::receipt(Made {
+        plan::receipt(AppliedChange {
             at: &self.at,
             entry,
             before: &reading.snapshot,
@@ -168,7 +168,7 @@ impl AzureTarget {
     ) -> PortResult<Proof> {
         let reading = self.reading_of(before)?;
         let size = self.change_of(work, &reading)?;
-        for _ in 0..TRIES {
+        for _ in 0..ATTEMPTS_MAX {
             let Some(current) = self.read().await? else {
                 return Ok(Proof::Neither(format!("{} does not exist any more", label(&self.at))));
             };
@@ -179,8 +179,8 @@ impl AzureTarget {
                     // The receipt contains what Azure accepted. The current state may already
                     // include later changes by others, which an undo must detect. Their version is
                     // not that of the action.
-                    let is_as_left = current.is_as_left(&reading, size, &stamp::with_act(&reading.tags, entry, token));
-                    let version = if is_as_left { current.version } else { String::new() };
+                    let matches_write = current.matches_write(&reading, size, &stamp::with_action(&reading.tags, entry, token));
+                    let version = if matches_write { current.version } else { String::new() };
                     Proof::Effect(self.receipt(entry, &reading, size, version, now))
                 });
             }
@@ -190,25 +190,25 @@ impl AzureTarget {
             if current.version != reading.version {
                 return Ok(Proof::Neither(format!("{} was changed since it was read", label(&self.at))));
             }
-            match self.raise(&current, above(token, current.snapshot.token)).await {
+            match self.raise(&current, fence_above(token, current.snapshot.token)).await {
                 Ok(()) => return Ok(Proof::Absence),
                 Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
-        Err(self.restless())
+        Err(self.contention_error())
     }
 
     /// Raises the fence, provided that the resource still has the version that was
     /// read. Changes nothing else.
     async fn raise(&self, current: &Reading, fence: FencingToken) -> PortResult<()> {
-        self.write(current, None, &stamp::with_fence(&current.tags, fence, &current.version), self.until()).await.map(drop)
+        self.write(current, None, &stamp::with_fence(&current.tags, fence, &current.version), self.write_deadline()).await.map(drop)
     }
 
     pub(crate) async fn fence(&self, token: FencingToken) -> PortResult<()> {
-        for _ in 0..TRIES {
+        for _ in 0..ATTEMPTS_MAX {
             let Some(current) = self.read().await? else { return Ok(()) };
-            if current.snapshot.token.is_some_and(|standing| standing >= token) {
+            if current.snapshot.token.is_some_and(|existing| existing >= token) {
                 return Ok(());
             }
             match self.raise(&current, token).await {
@@ -217,10 +217,10 @@ impl AzureTarget {
                 Err(error) => return Err(error),
             }
         }
-        Err(self.restless())
+        Err(self.contention_error())
     }
 
-    fn restless(&self) -> PortError {
-        PortError::Unavailable { what: format!("fence of {}", label(&self.at)), why: "it changes all the time".to_owned() }
+    fn contention_error(&self) -> PortError {
+        PortError::Unavailable { what: format!("fence of {}", label(&self.at)), why: format!("the resource kept changing; gave up after {ATTEMPTS_MAX} attempts") }
     }
 }

@@ -3,8 +3,8 @@
 
 use super::api::Api;
 use super::error::port_error;
-use crate::error::{Call, words};
-use crate::http::Answer;
+use crate::error::{Call, sanitize};
+use crate::http::Response;
 use picket_core::ports::{PortError, PortResult};
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -20,32 +20,32 @@ pub(super) enum Progress {
     /// With Azure's error message.
     Failed(String),
     /// Accepted, but not finished by the deadline.
-    UnderWay,
+    InProgress,
 }
 
 /// Polls an accepted operation until it has finished or the deadline is near.
 /// Unreadable responses are ignored.
-pub(super) async fn follow(api: &Api, what: &str, accepted: &Answer, until: Instant) -> Progress {
+pub(super) async fn poll_operation(api: &Api, what: &str, accepted: &Response, until: Instant) -> Progress {
     let Some((url, has_status)) = address(accepted) else { return Progress::Succeeded };
     let mut pause_s = accepted.retry_after_s().unwrap_or(PAUSE_S);
     loop {
         // There must be time for another pause and response.
         let pause = Duration::from_secs(pause_s).max(PAUSE_MIN);
         if Instant::now() + pause >= until {
-            return Progress::UnderWay;
+            return Progress::InProgress;
         }
         tokio::time::sleep(pause).await;
-        let said = match api.follow(what, &url, until).await {
-            Ok(answer) => answer,
+        let polled = match api.poll_operation(what, &url, until).await {
+            Ok(response) => response,
             Err(PortError::Refused { why, .. }) => {
-                tracing::warn!(what, why, "the operation is not followed");
-                return Progress::UnderWay;
+                tracing::warn!(what, why, "cannot poll the operation");
+                return Progress::InProgress;
             }
             Err(_) => continue,
         };
-        pause_s = said.retry_after_s().unwrap_or(PAUSE_S);
-        match state(&said, has_status) {
-            Ok(Progress::UnderWay) | Err(_) => {}
+        pause_s = polled.retry_after_s().unwrap_or(PAUSE_S);
+        match state(&polled, has_status) {
+            Ok(Progress::InProgress) | Err(_) => {}
             Ok(over) => return over,
         }
     }
@@ -53,7 +53,7 @@ pub(super) async fn follow(api: &Api, what: &str, accepted: &Answer, until: Inst
 
 /// Returns the URL to poll. `Azure-AsyncOperation` reports the state in the body, `Location`
 /// only by the HTTP status.
-fn address(accepted: &Answer) -> Option<(String, bool)> {
+fn address(accepted: &Response) -> Option<(String, bool)> {
     let named = |name: &str| accepted.header(name).map(str::to_owned);
     match (named("azure-asyncoperation"), named("location")) {
         (Some(url), _) => Some((url, true)),
@@ -62,25 +62,25 @@ fn address(accepted: &Answer) -> Option<(String, bool)> {
     }
 }
 
-fn state(said: &Answer, has_status: bool) -> PortResult<Progress> {
+fn state(polled: &Response, has_status: bool) -> PortResult<Progress> {
     if !has_status {
-        return match said.status {
-            202 => Ok(Progress::UnderWay),
+        return match polled.status {
+            202 => Ok(Progress::InProgress),
             200 | 201 | 204 => Ok(Progress::Succeeded),
-            _ => Err(port_error("operation", Call::Read, said)),
+            _ => Err(port_error("operation", Call::Read, polled)),
         };
     }
-    if said.status != 200 && said.status != 202 {
-        return Err(port_error("operation", Call::Read, said));
+    if polled.status != 200 && polled.status != 202 {
+        return Err(port_error("operation", Call::Read, polled));
     }
-    let body: Value = serde_json::from_slice(&said.body).unwrap_or_default();
+    let body: Value = serde_json::from_slice(&polled.body).unwrap_or_default();
     Ok(match body["status"].as_str() {
         Some("Succeeded") => Progress::Succeeded,
         Some(ended @ ("Failed" | "Canceled")) => {
             let text = |name: &str| body["error"][name].as_str().unwrap_or_default();
-            Progress::Failed(words(&format!("{ended}: {}: {}", text("code"), text("message"))))
+            Progress::Failed(sanitize(&format!("{ended}: {}: {}", text("code"), text("message"))))
         }
-        _ => Progress::UnderWay,
+        _ => Progress::InProgress,
     })
 }
 
@@ -88,24 +88,24 @@ fn state(said: &Answer, has_status: bool) -> PortResult<Progress> {
 mod tests {
     use super::*;
 
-    fn answer(status: u16, headers: &[(&'static str, &str)], body: &str) -> Answer {
+    fn response(status: u16, headers: &[(&'static str, &str)], body: &str) -> Response {
         let headers =
             headers.iter().map(|(name, value)| (reqwest::header::HeaderName::from_static(name), value.parse().unwrap())).collect();
-        Answer { status, headers, body: body.as_bytes().to_vec() }
+        Response { status, headers, body: body.as_bytes().to_vec() }
     }
 
     #[test]
-    fn both_ways_of_following_are_understood() {
+    fn supports_both_polling_headers() {
         let operation = ("azure-asyncoperation", "https://h/o");
-        assert_eq!(address(&answer(201, &[operation, ("location", "https://h/l")], "")), Some(("https://h/o".into(), true)));
-        assert_eq!(address(&answer(202, &[("location", "https://h/l")], "")), Some(("https://h/l".into(), false)));
-        assert_eq!(address(&answer(200, &[], "")), None);
-        assert_eq!(state(&answer(202, &[], ""), false), Ok(Progress::UnderWay));
-        assert_eq!(state(&answer(200, &[], ""), false), Ok(Progress::Succeeded));
-        assert_eq!(state(&answer(200, &[], r#"{"status":"InProgress"}"#), true), Ok(Progress::UnderWay));
-        assert_eq!(state(&answer(200, &[], r#"{"status":"Succeeded"}"#), true), Ok(Progress::Succeeded));
-        let failed = state(&answer(200, &[], r#"{"status":"Failed","error":{"code":"QuotaExceeded","message":"m"}}"#), true);
+        assert_eq!(address(&response(201, &[operation, ("location", "https://h/l")], "")), Some(("https://h/o".into(), true)));
+        assert_eq!(address(&response(202, &[("location", "https://h/l")], "")), Some(("https://h/l".into(), false)));
+        assert_eq!(address(&response(200, &[], "")), None);
+        assert_eq!(state(&response(202, &[], ""), false), Ok(Progress::InProgress));
+        assert_eq!(state(&response(200, &[], ""), false), Ok(Progress::Succeeded));
+        assert_eq!(state(&response(200, &[], r#"{"status":"InProgress"}"#), true), Ok(Progress::InProgress));
+        assert_eq!(state(&response(200, &[], r#"{"status":"Succeeded"}"#), true), Ok(Progress::Succeeded));
+        let failed = state(&response(200, &[], r#"{"status":"Failed","error":{"code":"QuotaExceeded","message":"m"}}"#), true);
         assert!(matches!(failed, Ok(Progress::Failed(why)) if why.contains("QuotaExceeded")));
-        assert!(state(&answer(500, &[], ""), true).is_err());
+        assert!(state(&response(500, &[], ""), true).is_err());
     }
 }

@@ -23,7 +23,7 @@ mod tests {
     const WRITE: &str = "Microsoft.Compute/virtualMachineScaleSets/write";
 
     #[test]
-    fn patterns_and_exceptions_are_heeded() {
+    fn applies_patterns_and_exclusions() {
         for (actions, not_actions, allowed) in [
             (json!(["*"]), json!([]), true),
             (json!(["Microsoft.Compute/*"]), json!([]), true),

@@ -1,7 +1,7 @@
 //! Reads and builds requests for the two kinds of Azure resources.
 
 use super::stamp;
-use crate::error::words;
+use crate::error::sanitize;
 use crate::settings::CloudTarget;
 use crate::snapshot::Snapshot;
 use reqwest::Method;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 /// States without an operation in progress.
-const AT_REST: [&str; 3] = ["Succeeded", "Failed", "Canceled"];
+const IDLE_STATES: [&str; 3] = ["Succeeded", "Failed", "Canceled"];
 /// Properties of an agent pool that Azure sets itself, or that a change of
 /// the size must not affect.
 const NOT_WRITTEN: [&str; 6] = ["provisioningState", "eTag", "currentOrchestratorVersion", "nodeImageVersion", "powerState", "status"];
@@ -36,8 +36,8 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    /// Returns true if the resource is as a write on `before` left it, so that nobody has changed it since.
-    pub(super) fn is_as_left(&self, before: &Self, size: u32, tags: &Map<String, Value>) -> bool {
+    /// Returns true if the resource equals `before` with `size` and `tags` applied, which means that it has not changed since that write.
+    pub(super) fn matches_write(&self, before: &Self, size: u32, tags: &Map<String, Value>) -> bool {
         let others = |reading: &Self| {
             let mut rest = reading.rest.clone();
             rest.retain(|name, _| name != "count" && name != "capacity");
@@ -167,11 +167,11 @@ struct Parts<'a> {
 
 fn reading(body: &Value, parts: Parts<'_>) -> Result<Reading, String> {
     let Parts { version, size, state, tags, rest, size_is_held, hands_off } = parts;
-    let at_rest = AT_REST.contains(&state);
+    let at_rest = IDLE_STATES.contains(&state);
     let managed = stamp::read(&tags, stamp::MANAGED) != Some("false");
     let snapshot = Snapshot {
         id: body["id"].as_str().unwrap_or_default().to_owned(),
-        size: size.and_then(|size| u32::try_from(size).ok()).ok_or("it does not say how many instances it has")?,
+        size: size.and_then(|size| u32::try_from(size).ok()).ok_or("the instance count is missing")?,
         running: None,
         size_min: None,
         size_max: None,
@@ -181,7 +181,7 @@ fn reading(body: &Value, parts: Parts<'_>) -> Result<Reading, String> {
         size_is_held: size_is_held.map(str::to_owned),
         restart_is_held: None,
         hands_off: if managed { hands_off.map(str::to_owned) } else { Some(format!("it is tagged {}=false", stamp::MANAGED)) },
-        busy: (!at_rest).then(|| format!("an operation is in progress ({})", words(state))),
+        busy: (!at_rest).then(|| format!("an operation is in progress ({})", sanitize(state))),
         action_id: stamp::read(&tags, stamp::ACTION_ID).map(str::to_owned),
         token: stamp::token(&tags),
     };
@@ -198,11 +198,11 @@ mod tests {
     }
 
     #[test]
-    fn a_pools_write_holds_all_that_was_read_and_nothing_that_is_not_its_own() {
+    fn pool_write_omits_read_only_properties() {
         let pool_at = Resource::AksPool { path: "/p".into() };
         let reading = pool_at.read(&pool()).unwrap();
         assert_eq!((reading.snapshot.size, reading.version.as_str(), reading.failed), (3, "e1", false));
-        let tags = stamp::with_act(&reading.tags, &"act-1".into(), picket_core::scope::FencingToken(7));
+        let tags = stamp::with_action(&reading.tags, &"act-1".into(), picket_core::scope::FencingToken(7));
         let (method, body) = pool_at.write(&reading, Some(5), &tags);
         assert_eq!(method, Method::PUT);
         assert_eq!(
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_hold_is_seen() {
+    fn detects_busy_and_unmanaged_pools() {
         let with = |pointer: &str, value: Value| {
             let mut pool = pool();
             let (parent, name) = pointer.rsplit_once('/').unwrap();

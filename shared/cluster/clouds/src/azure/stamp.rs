@@ -33,27 +33,27 @@ pub(super) fn token(tags: &Map<String, Value>) -> Option<FencingToken> {
 }
 
 /// Returns the tags with the stamp of an action.
-pub(super) fn with_act(tags: &Map<String, Value>, entry: &EntryId, token: FencingToken) -> Map<String, Value> {
+pub(super) fn with_action(tags: &Map<String, Value>, entry: &EntryId, token: FencingToken) -> Map<String, Value> {
     with(tags, &[(ACTION_ID, entry.to_string()), (FENCING_TOKEN, token.to_string())])
 }
 
 /// Returns the tags with a fence raised on `version`.
 pub(super) fn with_fence(tags: &Map<String, Value>, fence: FencingToken, version: &str) -> Map<String, Value> {
-    with(tags, &[(FENCING_TOKEN, fence.to_string()), (FENCED_VERSION, mark(version))])
+    with(tags, &[(FENCING_TOKEN, fence.to_string()), (FENCED_VERSION, version_digest(version))])
 }
 
 /// Returns true if the current fence was raised on exactly this version.
 pub(super) fn was_fenced_on(tags: &Map<String, Value>, version: &str) -> bool {
-    read(tags, FENCED_VERSION) == Some(mark(version).as_str())
+    read(tags, FENCED_VERSION) == Some(version_digest(version).as_str())
 }
 
 /// Returns true if the entry's id is valid as a tag value.
-pub(super) fn fits(entry: &EntryId) -> bool {
+pub(super) fn is_valid_tag_value(entry: &EntryId) -> bool {
     (1..=VALUE_MAX).contains(&entry.as_str().chars().count()) && !entry.as_str().chars().any(char::is_control)
 }
 
 /// Returns a digest, because ETags can have any length and contain quotes.
-fn mark(version: &str) -> String {
+fn version_digest(version: &str) -> String {
     Digest::of(version.as_bytes()).0
 }
 
@@ -72,16 +72,16 @@ mod tests {
     fn other_tags_stay_and_case_does_not_matter() {
         let Value::Object(tags) = json!({"owner": "shop", "Picket.Dev.Fencing-Token": "3"}) else { unreachable!() };
         assert_eq!(token(&tags), Some(FencingToken(3)));
-        let made = with_act(&tags, &"act-1".into(), FencingToken(7));
+        let made = with_action(&tags, &"act-1".into(), FencingToken(7));
         assert_eq!(made.len(), 3);
         assert_eq!((read(&made, ACTION_ID), token(&made), read(&made, "owner")), (Some("act-1"), Some(FencingToken(7)), Some("shop")));
         let fenced = with_fence(&made, FencingToken(8), "\"v1\"");
         assert!(was_fenced_on(&fenced, "\"v1\"") && !was_fenced_on(&fenced, "\"v2\""));
-        assert_eq!(read(&fenced, ACTION_ID), Some("act-1"), "the fence is no stamp");
+        assert_eq!(read(&fenced, ACTION_ID), Some("act-1"), "a fence keeps the action id");
     }
 
     #[test]
-    fn no_name_holds_what_azure_refuses() {
+    fn tag_names_are_valid_on_azure() {
         for name in [ACTION_ID, FENCING_TOKEN, FENCED_VERSION, MANAGED] {
             assert!(!name.contains(['<', '>', '%', '&', '\\', '?', '/']), "{name}");
         }

@@ -1,7 +1,7 @@
 //! Tests the sources of credentials and their renewal before they expire.
 
 use crate::gate::TestClock;
-use crate::world::{Cloud, Kind, World};
+use crate::fixture::{Cloud, Kind, Fixture};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::{get, put};
@@ -11,8 +11,8 @@ use picket_executor_conformance::Sink as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-fn settings(world: &World<'_>, credentials: AwsCredentialsFrom) -> CloudSettings {
-    let mut settings = world.settings();
+fn settings(fixture: &Fixture<'_>, credentials: AwsCredentialsFrom) -> CloudSettings {
+    let mut settings = fixture.settings();
     settings.aws.credentials = credentials;
     settings
 }
@@ -20,26 +20,26 @@ fn settings(world: &World<'_>, credentials: AwsCredentialsFrom) -> CloudSettings
 #[tokio::test(flavor = "multi_thread")]
 async fn a_web_identity_is_exchanged_and_renewed() {
     let cloud = Cloud::start().await;
-    let world = cloud.world(Kind::EcsScale).await;
+    let fixture = cloud.fixture(Kind::EcsScale).await;
     let dir = tempfile::tempdir().unwrap();
     let token_file = dir.path().join("token");
     std::fs::write(&token_file, "eyJhbGciOi.hush\n").unwrap();
     let role_arn = "arn:aws:iam::123456789012:role/picket".to_owned();
     let from = AwsCredentialsFrom::WebIdentity { role_arn, token_file: token_file.clone(), region: "eu-west-1".into() };
-    let executor = world.executor_with(&settings(&world, from));
+    let executor = fixture.executor_with(&settings(&fixture, from));
     for _ in 0..3 {
-        executor.prepare(&world.act()).await.unwrap();
+        executor.prepare(&fixture.act()).await.unwrap();
     }
-    assert_eq!(cloud.front.times("AssumeRoleWithWebIdentity"), 1, "keys are kept");
-    assert!(*cloud.front.tokens_seen.lock().unwrap() >= 3, "the session's token goes with every request");
+    assert_eq!(cloud.proxy.times("AssumeRoleWithWebIdentity"), 1, "keys are kept");
+    assert!(*cloud.proxy.tokens_seen.lock().unwrap() >= 3, "the session's token goes with every request");
     cloud.clock.advance(3600 - 200);
-    executor.prepare(&world.act()).await.unwrap();
-    assert_eq!(cloud.front.times("AssumeRoleWithWebIdentity"), 2, "and renewed before they expire");
+    executor.prepare(&fixture.act()).await.unwrap();
+    assert_eq!(cloud.proxy.times("AssumeRoleWithWebIdentity"), 2, "and renewed before they expire");
     assert!(!format!("{executor:?}").contains("hush"));
     // moto uses the real time for new credentials, so on the test's clock they expire soon.
     cloud.clock.advance(3600);
     std::fs::remove_file(&token_file).unwrap();
-    let answer = executor.prepare(&world.act()).await;
+    let answer = executor.prepare(&fixture.act()).await;
     assert!(matches!(&answer, Err(PortError::Unavailable { what, .. }) if what.contains("credentials")), "{answer:?}");
 }
 
@@ -65,9 +65,9 @@ async fn role(State(metadata): State<Arc<Metadata>>, headers: HeaderMap, path: O
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_instances_role_is_asked_for_by_version_two() {
+async fn fetches_instance_role_with_imdsv2() {
     let cloud = Cloud::start().await;
-    let world = cloud.world(Kind::AsgScale).await;
+    let fixture = cloud.fixture(Kind::AsgScale).await;
     let metadata = Arc::new(Metadata { asked: AtomicUsize::new(0), clock: cloud.clock.clone() });
     let session = |headers: HeaderMap| async move {
         if headers.contains_key("x-aws-ec2-metadata-token-ttl-seconds") { Ok("session") } else { Err(StatusCode::BAD_REQUEST) }
@@ -78,12 +78,12 @@ async fn an_instances_role_is_asked_for_by_version_two() {
         .route("/latest/meta-data/iam/security-credentials/{role}", get(role))
         .with_state(metadata.clone());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let mut settings = settings(&world, AwsCredentialsFrom::Instance);
+    let mut settings = settings(&fixture, AwsCredentialsFrom::Instance);
     settings.aws.endpoints.instance_metadata = Some(format!("http://{}", listener.local_addr().unwrap()));
     tokio::spawn(axum::serve(listener, app).into_future());
-    let executor = world.executor_with(&settings);
+    let executor = fixture.executor_with(&settings);
     for expected in [1, 1, 2] {
-        executor.prepare(&world.act()).await.unwrap();
+        executor.prepare(&fixture.act()).await.unwrap();
         assert_eq!(metadata.asked.load(Ordering::SeqCst), expected);
         cloud.clock.advance(2000);
     }

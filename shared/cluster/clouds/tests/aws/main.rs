@@ -4,21 +4,21 @@
 #![cfg(feature = "aws")]
 
 mod crashes;
-mod front;
+mod proxy;
 #[path = "../gate/mod.rs"]
 mod gate;
 mod keys;
 mod moto;
 mod refusals;
-mod rivals;
-mod world;
+mod races;
+mod fixture;
 
-use world::{Cloud, KINDS};
+use fixture::{Cloud, KINDS};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conforms() {
     let cloud = Cloud::start().await;
     for kind in KINDS {
-        picket_executor_conformance::all(|| cloud.world(kind)).await;
+        picket_executor_conformance::all(|| cloud.fixture(kind)).await;
     }
 }

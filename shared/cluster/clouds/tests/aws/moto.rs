@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 const START: Duration = Duration::from_secs(60);
 /// A placeholder signature. moto reads the region and the service from it, but does not verify it.
-const ANYBODY: &str = "AWS4-HMAC-SHA256 Credential=AKID/20260101/eu-west-1/SERVICE/aws4_request, SignedHeaders=host, Signature=x";
+const DUMMY_AUTHORIZATION: &str = "AWS4-HMAC-SHA256 Credential=AKID/20260101/eu-west-1/SERVICE/aws4_request, SignedHeaders=host, Signature=x";
 
 /// A running server. Dropping the value stops it.
 pub struct Moto {
@@ -68,7 +68,7 @@ impl Moto {
 
     /// Calls an operation of ECS as another person.
     pub async fn ecs(&self, operation: &str, body: &Value) -> Value {
-        let request = self.http.post(&self.url).header("authorization", ANYBODY.replace("SERVICE", "ecs"));
+        let request = self.http.post(&self.url).header("authorization", DUMMY_AUTHORIZATION.replace("SERVICE", "ecs"));
         let request = request.header("x-amz-target", format!("AmazonEC2ContainerServiceV20141113.{operation}"));
         let answer = request.header("content-type", "application/x-amz-json-1.1").body(body.to_string()).send().await.unwrap();
         assert!(answer.status().is_success(), "{operation}: {}", answer.text().await.unwrap());
@@ -79,7 +79,7 @@ impl Moto {
     pub async fn autoscaling(&self, action: &str, parameters: &[(&str, &str)]) -> String {
         let mut form = reqwest::Url::parse("http://form/").unwrap();
         form.query_pairs_mut().extend_pairs([("Action", action), ("Version", "2011-01-01")]).extend_pairs(parameters);
-        let request = self.http.post(&self.url).header("authorization", ANYBODY.replace("SERVICE", "autoscaling"));
+        let request = self.http.post(&self.url).header("authorization", DUMMY_AUTHORIZATION.replace("SERVICE", "autoscaling"));
         let request = request.header("content-type", "application/x-www-form-urlencoded").body(form.query().unwrap().to_owned());
         let answer = request.send().await.unwrap();
         let (good, text) = (answer.status().is_success(), answer.text().await.unwrap());

@@ -2,7 +2,7 @@
 //! with each write, `If-Match`, long-running operations and conflicts with them,
 //! throttling, and a login endpoint.
 
-use crate::gate::{Gate, Way};
+use crate::gate::{Gate, Handling};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -40,7 +40,7 @@ impl Arm {
         let inner = Inner { length: 1, may_write: true, ..Inner::default() };
         let url = format!("http://{}", listener.local_addr().unwrap());
         let arm = Arc::new(Self { url, gate: Gate::default(), state: Mutex::new(inner) });
-        let app = axum::Router::new().fallback(enter).with_state(arm.clone());
+        let app = axum::Router::new().fallback(handle).with_state(arm.clone());
         tokio::spawn(axum::serve(listener, app).into_future());
         arm
     }
@@ -240,22 +240,22 @@ fn failed(status: u16, code: &str) -> Response {
     (StatusCode::from_u16(status).unwrap(), Json(body)).into_response()
 }
 
-async fn enter(State(arm): State<Arc<Arm>>, method: Method, uri: Uri, headers: HeaderMap, body: Bytes) -> Response {
+async fn handle(State(arm): State<Arc<Arm>>, method: Method, uri: Uri, headers: HeaderMap, body: Bytes) -> Response {
     // Handle the request in a task of its own, so that it continues if its sender disconnects.
     let task = tokio::spawn(async move {
         // Do not count logins, because a new executor needs one and an older one does not.
-        let way = if uri.path().ends_with("/token") { Way::Through } else { arm.gate.pass().await };
-        let response = match way {
-            Way::Lost => std::future::pending().await,
-            Way::Back(status, code) => failed(status, code),
-            Way::Through | Way::Unanswered | Way::Late => arm.serve(&method, &uri, &headers, &body),
+        let handling = if uri.path().ends_with("/token") { Handling::Forward } else { arm.gate.pass().await };
+        let response = match handling {
+            Handling::Lost => std::future::pending().await,
+            Handling::Reject(status, code) => failed(status, code),
+            Handling::Forward | Handling::Unanswered | Handling::Late => arm.serve(&method, &uri, &headers, &body),
         };
-        match way {
-            Way::Unanswered => {
+        match handling {
+            Handling::Unanswered => {
                 arm.gate.reach();
                 std::future::pending().await
             }
-            Way::Late => arm.gate.finish(),
+            Handling::Late => arm.gate.finish(),
             _ => {}
         }
         response

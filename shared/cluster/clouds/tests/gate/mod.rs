@@ -24,7 +24,7 @@ pub enum Fault {
     Answer(u16, &'static str),
 }
 
-/// Decides the fate of each call.
+/// Decides which call gets a fault.
 #[derive(Debug)]
 pub struct Gate {
     armed: Mutex<Option<(usize, Fault)>>,
@@ -35,9 +35,9 @@ pub struct Gate {
 
 /// How to handle a call.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Handling {
     /// Pass it on and return the response.
-    Through,
+    Forward,
     /// Drop it.
     Lost,
     /// Pass it on, but drop the response.
@@ -45,7 +45,7 @@ pub enum Way {
     /// Pass it on late, and report when it is done.
     Late,
     /// Return this error at once.
-    Back(u16, &'static str),
+    Reject(u16, &'static str),
 }
 
 impl Default for Gate {
@@ -70,30 +70,30 @@ impl Gate {
     }
 
     /// Decides how to handle the next call. Must be called once for each.
-    pub async fn pass(&self) -> Way {
+    pub async fn pass(&self) -> Handling {
         let fault = {
             let mut armed = self.armed.lock().unwrap();
             match armed.take() {
                 Some((0, fault)) => fault,
                 Some((left, fault)) => {
                     *armed = Some((left - 1, fault));
-                    return Way::Through;
+                    return Handling::Forward;
                 }
-                None => return Way::Through,
+                None => return Handling::Forward,
             }
         };
         match fault {
             Fault::Lose => {
                 self.reached.send_replace(true);
-                Way::Lost
+                Handling::Lost
             }
-            Fault::LoseAnswer => Way::Unanswered,
-            Fault::Answer(status, code) => Way::Back(status, code),
+            Fault::LoseAnswer => Handling::Unanswered,
+            Fault::Answer(status, code) => Handling::Reject(status, code),
             Fault::Hold => {
                 let mut released = self.released.subscribe();
                 self.reached.send_replace(true);
                 released.wait_for(|released| *released).await.unwrap();
-                Way::Late
+                Handling::Late
             }
         }
     }
@@ -110,7 +110,7 @@ impl Gate {
 
     /// Waits until a call meets the fault, or until `other` has finished. Returns the result
     /// of `other` in that case.
-    pub async fn met_or<T>(&self, other: impl Future<Output = T>) -> Option<T> {
+    pub async fn run_until_fault<T>(&self, other: impl Future<Output = T>) -> Option<T> {
         let mut reached = self.reached.subscribe();
         tokio::time::timeout(LIMIT, async {
             tokio::select! {
@@ -120,7 +120,7 @@ impl Gate {
             }
         })
         .await
-        .expect("the call comes, or the act ends")
+        .expect("the call arrives or the action ends")
     }
 
     /// Releases the delayed call and waits until it is done.

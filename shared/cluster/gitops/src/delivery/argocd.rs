@@ -48,7 +48,7 @@ impl DeliveryController for ArgoCd {
         let mut url = self.at(&[])?;
         url.query_pairs_mut().append_pair("refresh", "normal");
         let application = self.api.get(url, &[]).await?;
-        if syncs_itself(&application) {
+        if has_auto_sync(&application) {
             return Ok(());
         }
         let body = json!({"name": self.application, "appNamespace": self.namespace, "revision": revision, "prune": false, "dryRun": false});
@@ -61,7 +61,7 @@ impl DeliveryController for ArgoCd {
 }
 
 /// Automatic sync is on if `automated` is set without `enabled: false`.
-fn syncs_itself(application: &Value) -> bool {
+fn has_auto_sync(application: &Value) -> bool {
     application.pointer("/spec/syncPolicy/automated").is_some_and(|a| a.is_object() && a.get("enabled") != Some(&Value::Bool(false)))
 }
 
@@ -89,6 +89,6 @@ fn read(application: &Value) -> Delivery {
         has_failed: matches!(phase, "Failed" | "Error") || !broken.is_empty(),
         why,
         out_of_sync: differing.take(OUT_OF_SYNC_MAX).map(named).collect(),
-        heals_itself: heals && syncs_itself(application),
+        self_heals: heals && has_auto_sync(application),
     }
 }

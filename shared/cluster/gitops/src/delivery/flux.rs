@@ -92,6 +92,6 @@ fn read(kustomization: &Value) -> Delivery {
         why: if suspended { "it is suspended".to_owned() } else { words },
         out_of_sync: Vec::new(),
         // Every reconciliation restores the state of the branch.
-        heals_itself: !suspended,
+        self_heals: !suspended,
     }
 }

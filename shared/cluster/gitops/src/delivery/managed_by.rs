@@ -44,7 +44,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn marks_of_controllers_are_told_from_common_labels() {
+    fn recognises_only_controller_labels() {
         let of = |metadata: Value| managed_by(&json!({"metadata": metadata}));
         let argo = of(json!({"annotations": {"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:shop/cart"}}));
         assert_eq!(argo, Some(ManagedBy::ArgoCd("shop:apps/Deployment:shop/cart".into())));

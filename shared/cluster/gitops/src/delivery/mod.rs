@@ -28,7 +28,7 @@ pub struct Delivery {
     /// Objects that differ from the commit, as `Kind namespace/name`.
     pub out_of_sync: Vec<String>,
     /// True if the controller reverts changes made directly in the cluster.
-    pub heals_itself: bool,
+    pub self_heals: bool,
 }
 
 /// A delivery controller. Every call has a deadline.

@@ -4,8 +4,8 @@ use super::Delivery;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// An object counts as repeatedly reverted after this many changes out of sync within the window.
-const TIMES: usize = 3;
+/// An object counts as repeatedly reverted after it goes out of sync this many times within the window.
+const REVERT_THRESHOLD: usize = 3;
 /// Self-heal waits seconds to minutes between attempts.
 const WINDOW_MS: i64 = 15 * 60 * 1000;
 /// Maximum number of tracked objects.
@@ -15,13 +15,13 @@ const OBJECTS_MAX: usize = 1000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SelfHealWatch {
     commit: Option<String>,
-    out: BTreeMap<String, Seen>,
+    out: BTreeMap<String, DriftHistory>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Seen {
-    is_out: bool,
-    fell: Vec<Timestamp>,
+struct DriftHistory {
+    is_out_of_sync: bool,
+    drifted_at: Vec<Timestamp>,
 }
 
 impl SelfHealWatch {
@@ -29,7 +29,7 @@ impl SelfHealWatch {
     /// out of sync although the branch does not change. Direct writes to them are reverted. Call
     /// this in the order of time.
     pub(crate) fn observe(&mut self, delivery: &Delivery, now: Timestamp) -> Vec<String> {
-        if !delivery.heals_itself {
+        if !delivery.self_heals {
             *self = Self::default();
             return Vec::new();
         }
@@ -42,18 +42,18 @@ impl SelfHealWatch {
         }
         for name in &delivery.out_of_sync {
             if self.out.len() < OBJECTS_MAX || self.out.contains_key(name) {
-                let seen = self.out.entry(name.clone()).or_default();
-                if !seen.is_out {
-                    seen.fell.push(now);
+                let history = self.out.entry(name.clone()).or_default();
+                if !history.is_out_of_sync {
+                    history.drifted_at.push(now);
                 }
             }
         }
-        for (name, seen) in &mut self.out {
-            seen.is_out = delivery.out_of_sync.contains(name);
-            seen.fell.retain(|at| now.since_ms(*at) <= WINDOW_MS);
+        for (name, history) in &mut self.out {
+            history.is_out_of_sync = delivery.out_of_sync.contains(name);
+            history.drifted_at.retain(|at| now.since_ms(*at) <= WINDOW_MS);
         }
-        self.out.retain(|_, seen| seen.is_out || !seen.fell.is_empty());
-        self.out.iter().filter(|(_, seen)| seen.fell.len() >= TIMES).map(|(name, _)| name.clone()).collect()
+        self.out.retain(|_, history| history.is_out_of_sync || !history.drifted_at.is_empty());
+        self.out.iter().filter(|(_, history)| history.drifted_at.len() >= REVERT_THRESHOLD).map(|(name, _)| name.clone()).collect()
     }
 }
 
@@ -61,13 +61,13 @@ impl SelfHealWatch {
 mod tests {
     use super::*;
 
-    fn look(out: &[&str], applied: &str, heals_itself: bool) -> Delivery {
+    fn look(out: &[&str], applied: &str, self_heals: bool) -> Delivery {
         Delivery {
             applied: Some(applied.into()),
             has_failed: false,
             why: String::new(),
             out_of_sync: out.iter().map(|name| (*name).to_owned()).collect(),
-            heals_itself,
+            self_heals,
         }
     }
 
@@ -85,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn three_falls_of_one_object_under_one_commit_are_a_fight() {
+    fn reports_object_reverted_three_times() {
         assert!(after(2, |_| "c".into(), true).is_empty());
         assert_eq!(after(3, |_| "c".into(), true), ["Deployment shop/cart"]);
-        assert!(after(5, |turn| format!("c{turn}"), true).is_empty(), "each is another commit's delivery");
-        assert!(after(5, |_| "c".into(), false).is_empty(), "nobody writes it back");
+        assert!(after(5, |turn| format!("c{turn}"), true).is_empty(), "each drift belongs to a new commit");
+        assert!(after(5, |_| "c".into(), false).is_empty(), "self-heal is off");
         let mut watch = SelfHealWatch::default();
         for turn in 0..10 {
-            assert!(watch.observe(&look(&["Deployment shop/cart"], "c", true), Timestamp(turn)).is_empty(), "out all the time is one fall");
+            assert!(watch.observe(&look(&["Deployment shop/cart"], "c", true), Timestamp(turn)).is_empty(), "continuous drift counts once");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A client for GitHub's REST API, version 2022-11-28 (docs.github.com/rest: pulls,
 //! checks/runs, commits/statuses).
 
-use super::{Checks, Request, Standing, Wanted};
+use super::{Checks, Request, RequestState, NewRequest};
 use crate::http::{Api, text};
 use picket_core::ports::PortResult;
 use reqwest::Method;
@@ -15,7 +15,7 @@ fn owner_and_name(project: &str) -> (&str, &str) {
     project.split_once('/').unwrap_or((project, ""))
 }
 
-pub(super) async fn standing(api: &Api, project: &str, branch: &str, base: &str, commit: &str) -> PortResult<Standing> {
+pub(super) async fn request_state(api: &Api, project: &str, branch: &str, base: &str, commit: &str) -> PortResult<RequestState> {
     let (owner, name) = owner_and_name(project);
     let mut url = api.at(&["repos", owner, name, "pulls"])?;
     url.query_pairs_mut().append_pair("state", "all").append_pair("head", &format!("{owner}:{branch}")).append_pair("base", base);
@@ -23,15 +23,15 @@ pub(super) async fn standing(api: &Api, project: &str, branch: &str, base: &str,
     // The server filters by head. Check the result again.
     let pulls: Vec<&Value> = answer.as_array().into_iter().flatten().filter(|pull| text(pull, "/head/ref") == branch).collect();
     if let Some(open) = pulls.iter().find(|pull| text(pull, "/state") == "open") {
-        return request(api, open).map(Standing::Open);
+        return request(api, open).map(RequestState::Open);
     }
     let closed = |pull: &&&Value| text(pull, "/head/sha") == commit && pull.get("merged_at").is_none_or(Value::is_null);
-    pulls.iter().find(closed).map_or(Ok(Standing::None), |pull| request(api, pull).map(Standing::TurnedDown))
+    pulls.iter().find(closed).map_or(Ok(RequestState::None), |pull| request(api, pull).map(RequestState::Rejected))
 }
 
-pub(super) async fn ask(api: &Api, project: &str, wanted: &Wanted<'_>) -> PortResult<Request> {
+pub(super) async fn open_request(api: &Api, project: &str, new_request: &NewRequest<'_>) -> PortResult<Request> {
     let (owner, name) = owner_and_name(project);
-    let body = json!({"title": wanted.title, "head": wanted.branch, "base": wanted.base, "body": wanted.body});
+    let body = json!({"title": new_request.title, "head": new_request.branch, "base": new_request.base, "body": new_request.body});
     let answer = api.send(Method::POST, api.at(&["repos", owner, name, "pulls"])?, &HEADERS, &body).await?;
     request(api, &answer)
 }
@@ -56,10 +56,10 @@ pub(super) async fn checks(api: &Api, project: &str, commit: &str) -> PortResult
     if count(&runs) > PER_PAGE || count(&statuses) > PER_PAGE {
         return Err(api.refused("the commit has more than 100 checks"));
     }
-    Ok(judge(&runs, &statuses))
+    Ok(evaluate_checks(&runs, &statuses))
 }
 
-fn judge(runs: &Value, statuses: &Value) -> Checks {
+fn evaluate_checks(runs: &Value, statuses: &Value) -> Checks {
     let (mut seen, mut pending, mut red) = (0, Vec::new(), Vec::new());
     for run in runs.get("check_runs").and_then(Value::as_array).into_iter().flatten() {
         seen += 1;
@@ -80,10 +80,10 @@ fn judge(runs: &Value, statuses: &Value) -> Checks {
         }
     }
     match (red.is_empty(), pending.is_empty(), seen) {
-        (false, ..) => Checks::Red(red.join(", ")),
+        (false, ..) => Checks::Failed(red.join(", ")),
         (true, false, _) => Checks::Pending(pending.join(", ")),
         (true, true, 0) => Checks::Pending("none has begun".to_owned()),
-        (true, true, _) => Checks::Green,
+        (true, true, _) => Checks::Passed,
     }
 }
 

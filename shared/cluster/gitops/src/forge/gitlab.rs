@@ -1,25 +1,25 @@
 //! A client for GitLab's REST API v4 (docs.gitlab.com/api: merge_requests, pipelines).
 
-use super::{Checks, Request, Standing, Wanted};
+use super::{Checks, Request, RequestState, NewRequest};
 use crate::http::{Api, text};
 use picket_core::ports::PortResult;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-pub(super) async fn standing(api: &Api, project: &str, branch: &str, base: &str, commit: &str) -> PortResult<Standing> {
+pub(super) async fn request_state(api: &Api, project: &str, branch: &str, base: &str, commit: &str) -> PortResult<RequestState> {
     let mut url = api.at(&["projects", project, "merge_requests"])?;
     url.query_pairs_mut().append_pair("state", "all").append_pair("source_branch", branch).append_pair("target_branch", base);
     let answer = api.get(url, &[]).await?;
     let merges: Vec<&Value> = answer.as_array().into_iter().flatten().filter(|merge| text(merge, "/source_branch") == branch).collect();
     if let Some(open) = merges.iter().find(|merge| matches!(text(merge, "/state"), "opened" | "locked")) {
-        return request(api, open).map(Standing::Open);
+        return request(api, open).map(RequestState::Open);
     }
     let closed = |merge: &&&Value| text(merge, "/state") == "closed" && text(merge, "/sha") == commit;
-    merges.iter().find(closed).map_or(Ok(Standing::None), |merge| request(api, merge).map(Standing::TurnedDown))
+    merges.iter().find(closed).map_or(Ok(RequestState::None), |merge| request(api, merge).map(RequestState::Rejected))
 }
 
-pub(super) async fn ask(api: &Api, project: &str, wanted: &Wanted<'_>) -> PortResult<Request> {
-    let body = json!({"source_branch": wanted.branch, "target_branch": wanted.base, "title": wanted.title, "description": wanted.body,
+pub(super) async fn open_request(api: &Api, project: &str, new_request: &NewRequest<'_>) -> PortResult<Request> {
+    let body = json!({"source_branch": new_request.branch, "target_branch": new_request.base, "title": new_request.title, "description": new_request.body,
         "remove_source_branch": true});
     let answer = api.send(Method::POST, api.at(&["projects", project, "merge_requests"])?, &[], &body).await?;
     request(api, &answer)
@@ -35,18 +35,18 @@ pub(super) async fn checks(api: &Api, project: &str, commit: &str) -> PortResult
     let mut url = api.at(&["projects", project, "pipelines"])?;
     url.query_pairs_mut().append_pair("sha", commit).append_pair("order_by", "id").append_pair("sort", "desc").append_pair("per_page", "1");
     let answer = api.get(url, &[]).await?;
-    Ok(judge(answer.get(0)))
+    Ok(evaluate_checks(answer.get(0)))
 }
 
-fn judge(pipeline: Option<&Value>) -> Checks {
+fn evaluate_checks(pipeline: Option<&Value>) -> Checks {
     let Some(pipeline) = pipeline else { return Checks::Pending("no pipeline has begun".to_owned()) };
     let (id, status) = (pipeline.get("id").cloned().unwrap_or_default(), text(pipeline, "/status"));
-    let told = format!("pipeline {id}: {status}");
+    let summary = format!("pipeline {id}: {status}");
     match status {
-        "success" => Checks::Green,
+        "success" => Checks::Passed,
         // A skipped or cancelled pipeline has checked nothing.
-        "failed" | "canceled" | "canceling" | "skipped" => Checks::Red(told),
-        _ => Checks::Pending(told),
+        "failed" | "canceled" | "canceling" | "skipped" => Checks::Failed(summary),
+        _ => Checks::Pending(summary),
     }
 }
 

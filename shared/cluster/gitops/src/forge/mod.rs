@@ -12,11 +12,11 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Checks {
     /// All checks succeeded.
-    Green,
+    Passed,
     /// Some checks are not finished; the text names them.
     Pending(String),
     /// At least one check failed; the text names them.
-    Red(String),
+    Failed(String),
 }
 
 /// An open request.
@@ -29,17 +29,17 @@ pub(crate) struct Request {
 
 /// The state of the requests for a branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum RequestState {
     Open(Request),
     /// The request for exactly this commit was closed without a merge, so a person rejected it.
-    TurnedDown(Request),
+    Rejected(Request),
     /// There is no request for it.
     None,
 }
 
 /// The content of a new request.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct NewRequest<'a> {
     /// The branch with the change.
     pub branch: &'a str,
     /// The head of that branch.
@@ -80,30 +80,30 @@ impl Forge {
     ///
     /// # Errors
     /// `Refused` if a person closed the request for this commit.
-    pub(crate) async fn request(&self, wanted: &Wanted<'_>) -> PortResult<Request> {
-        match self.standing(wanted.branch, wanted.base, wanted.commit).await? {
-            Standing::Open(request) => Ok(request),
-            Standing::TurnedDown(request) => {
-                Err(self.api.refused(&format!("somebody closed the request {} without merging it", request.url)))
+    pub(crate) async fn request(&self, new_request: &NewRequest<'_>) -> PortResult<Request> {
+        match self.request_state(new_request.branch, new_request.base, new_request.commit).await? {
+            RequestState::Open(request) => Ok(request),
+            RequestState::Rejected(request) => {
+                Err(self.api.refused(&format!("the request {} was closed without merging", request.url)))
             }
-            Standing::None if self.kind == ForgeKind::GitLab => gitlab::ask(&self.api, &self.project, wanted).await,
-            Standing::None => github::ask(&self.api, &self.project, wanted).await,
+            RequestState::None if self.kind == ForgeKind::GitLab => gitlab::open_request(&self.api, &self.project, new_request).await,
+            RequestState::None => github::open_request(&self.api, &self.project, new_request).await,
         }
     }
 
     /// Returns the state of the requests for the branch.
-    pub(crate) async fn standing(&self, branch: &str, base: &str, commit: &str) -> PortResult<Standing> {
+    pub(crate) async fn request_state(&self, branch: &str, base: &str, commit: &str) -> PortResult<RequestState> {
         match self.kind {
-            ForgeKind::GitLab => gitlab::standing(&self.api, &self.project, branch, base, commit).await,
-            _ => github::standing(&self.api, &self.project, branch, base, commit).await,
+            ForgeKind::GitLab => gitlab::request_state(&self.api, &self.project, branch, base, commit).await,
+            _ => github::request_state(&self.api, &self.project, branch, base, commit).await,
         }
     }
 
     /// Returns the status of the commit's checks. If checks are not required, returns
-    /// `Green` without a call.
+    /// `Passed` without a call.
     pub(crate) async fn checks(&self, commit: &str) -> PortResult<Checks> {
         match self.kind {
-            _ if !self.require_checks => Ok(Checks::Green),
+            _ if !self.require_checks => Ok(Checks::Passed),
             ForgeKind::GitLab => gitlab::checks(&self.api, &self.project, commit).await,
             _ => github::checks(&self.api, &self.project, commit).await,
         }

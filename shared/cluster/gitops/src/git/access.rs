@@ -76,7 +76,7 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
-    async fn the_token_reaches_git_from_its_file_and_stands_nowhere_else() {
+    async fn git_reads_token_only_from_file() {
         let folder = tempfile::tempdir().unwrap();
         let token_file = folder.path().join("the token");
         std::fs::write(&token_file, "s3cret\n").unwrap();
@@ -86,8 +86,8 @@ mod tests {
         assert!(!format!("{access:?}").contains("s3cret"));
         let git = Git::new(folder.path().to_owned(), access, Duration::from_secs(10));
         let asked = b"protocol=https\nhost=git.example.com\n\n";
-        let said = git.said(Run { input: Some(asked), ..Run::of(&["credential", "fill"]) }).await.unwrap();
-        let said = String::from_utf8(said).unwrap();
-        assert!(said.contains("username=picket-bot\n") && said.contains("password=s3cret\n"), "{said}");
+        let output = git.output(Run { input: Some(asked), ..Run::of(&["credential", "fill"]) }).await.unwrap();
+        let output = String::from_utf8(output).unwrap();
+        assert!(output.contains("username=picket-bot\n") && output.contains("password=s3cret\n"), "{output}");
     }
 }

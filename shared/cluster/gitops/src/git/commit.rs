@@ -40,7 +40,7 @@ pub(crate) struct NewCommit<'a> {
 
 impl Mirror {
     /// Creates the commit in the local copy, without pushing it.
-    pub(crate) async fn make(&self, new: &NewCommit<'_>, author: &Author) -> PortResult<String> {
+    pub(crate) async fn create_commit(&self, new: &NewCommit<'_>, author: &Author) -> PortResult<String> {
         let tree = self.tree(new.base, new.changes).await?;
         let date = format!("@{} +0000", new.at.0.div_euclid(1000));
         let variables = vec![
@@ -79,7 +79,7 @@ impl Mirror {
         let index = folder.path().join("index").display().to_string();
         let with_index = |args: &[&'static str]| Run { variables: vec![("GIT_INDEX_FILE", index.clone())], ..Run::of(args) };
         let read = Run { args: vec!["read-tree", &whole], variables: vec![("GIT_INDEX_FILE", index.clone())], ..Run::default() };
-        self.git().said(read).await.map_err(failed)?;
+        self.git().output(read).await.map_err(failed)?;
         let mut lines = Vec::new();
         for change in changes {
             let run = Run { input: Some(change.text.as_bytes()), ..Run::of(&["hash-object", "-w", "-t", "blob", "--stdin"]) };
@@ -87,7 +87,7 @@ impl Mirror {
             lines.extend(format!("{} {blob}\t{}\0", change.mode, change.path).into_bytes());
         }
         let write = Run { input: Some(&lines), ..with_index(&["update-index", "-z", "--add", "--index-info"]) };
-        self.git().said(write).await.map_err(failed)?;
+        self.git().output(write).await.map_err(failed)?;
         self.git().line(with_index(&["write-tree"])).await.map_err(failed)
     }
 }

@@ -9,9 +9,9 @@ pub(crate) enum Failure {
     NotStarted(String),
     Timeout,
     /// The output exceeded the size limit.
-    TooMuch,
+    OutputTooLarge,
     /// Git returned an error.
-    Ended {
+    Exited {
         /// The exit code.
         code: i32,
         stderr: String,
@@ -38,11 +38,11 @@ pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
     let what = what.to_owned();
     match failure {
         Failure::NotStarted(why) => PortError::Unavailable { what: "the git program".to_owned(), why },
-        Failure::Timeout => PortError::Unavailable { what, why: "it did not end within its deadline".to_owned() },
-        Failure::TooMuch => PortError::Refused { what, why: "there is more of it than picket reads".to_owned() },
-        Failure::Ended { stderr, .. } if is_no_branch(&stderr) => PortError::NotFound { what },
-        Failure::Ended { stderr, .. } if is_not_allowed(&stderr) => PortError::Refused { what, why: stderr },
-        Failure::Ended { code, stderr } => PortError::Unavailable { what, why: format!("{stderr} (exit code {code})") },
+        Failure::Timeout => PortError::Unavailable { what, why: "git timed out".to_owned() },
+        Failure::OutputTooLarge => PortError::Refused { what, why: "git's output exceeds the size limit".to_owned() },
+        Failure::Exited { stderr, .. } if is_no_branch(&stderr) => PortError::NotFound { what },
+        Failure::Exited { stderr, .. } if is_not_allowed(&stderr) => PortError::Refused { what, why: stderr },
+        Failure::Exited { code, stderr } => PortError::Unavailable { what, why: format!("{stderr} (exit code {code})") },
     }
 }
 
@@ -61,12 +61,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_of_git_become_what_a_caller_can_act_on() {
-        let said = |stderr: &str| port_error("fetch", Failure::Ended { code: 128, stderr: stderr.to_owned() });
-        assert!(matches!(said("fatal: couldn't find remote ref refs/heads/main"), PortError::NotFound { .. }));
-        assert!(matches!(said("git@host: Permission denied (publickey)."), PortError::Refused { .. }));
-        assert!(matches!(said("Host key verification failed."), PortError::Refused { .. }));
-        assert!(matches!(said("fatal: Could not read from remote repository."), PortError::Unavailable { .. }));
+    fn maps_git_messages_to_errors() {
+        let output = |stderr: &str| port_error("fetch", Failure::Exited { code: 128, stderr: stderr.to_owned() });
+        assert!(matches!(output("fatal: couldn't find remote ref refs/heads/main"), PortError::NotFound { .. }));
+        assert!(matches!(output("git@host: Permission denied (publickey)."), PortError::Refused { .. }));
+        assert!(matches!(output("Host key verification failed."), PortError::Refused { .. }));
+        assert!(matches!(output("fatal: Could not read from remote repository."), PortError::Unavailable { .. }));
         assert!(matches!(port_error("fetch", Failure::Timeout), PortError::Unavailable { .. }));
     }
 }

@@ -50,21 +50,21 @@ impl Mirror {
     }
 
     /// Waits for exclusive use of the directory, because concurrent runs of git would interfere.
-    pub(crate) async fn turn(&self) -> MutexGuard<'_, ()> {
+    pub(crate) async fn lock(&self) -> MutexGuard<'_, ()> {
         self.busy.lock().await
     }
 
     /// Updates the copy and returns the branch's head. If `requests` is not empty, also fetches the
     /// branches with this prefix.
     pub(crate) async fn fetch(&self, requests: &str) -> PortResult<String> {
-        self.make_ready().await?;
+        self.ensure_initialized().await?;
         let branch = format!("+{}:{HEAD}", self.reference());
         let all_requests = format!("+refs/heads/{requests}*:{REQUESTS}*");
         let mut args = vec!["fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--prune", "--", &self.url, &branch];
         if !requests.is_empty() {
             args.push(&all_requests);
         }
-        self.git.said(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
+        self.git.output(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
         self.resolve(HEAD).await?.ok_or_else(|| PortError::NotFound { what: self.name() })
     }
 
@@ -76,45 +76,45 @@ impl Mirror {
 
     async fn resolve(&self, reference: &str) -> PortResult<Option<String>> {
         let run = Run::of(&["rev-parse", "--verify", "--quiet", "--end-of-options", reference]);
-        let ended = self.git.ended(run).await.map_err(|failure| self.failed(failure))?;
+        let ended = self.git.run(run).await.map_err(|failure| self.failed(failure))?;
         let id = String::from_utf8_lossy(&ended.stdout).trim().to_owned();
         Ok(is_object_id(&id).then_some(id))
     }
 
     /// Returns true if the copy contains this commit.
-    pub(crate) async fn holds(&self, commit: &str) -> PortResult<bool> {
-        if !is_object_id(commit) || !self.is_there() {
+    pub(crate) async fn has_commit(&self, commit: &str) -> PortResult<bool> {
+        if !is_object_id(commit) || !self.exists() {
             return Ok(false);
         }
         let kind = format!("{commit}^{{commit}}");
-        let ended = self.git.ended(Run::of(&["cat-file", "-e", &kind])).await.map_err(|failure| self.failed(failure))?;
+        let ended = self.git.run(Run::of(&["cat-file", "-e", &kind])).await.map_err(|failure| self.failed(failure))?;
         Ok(ended.code == 0)
     }
 
     /// Returns true if `older` is `newer` or one of its ancestors; false if the
     /// copy does not contain both.
     pub(crate) async fn is_ancestor(&self, older: &str, newer: &str) -> PortResult<bool> {
-        if !is_object_id(older) || !is_object_id(newer) || !self.is_there() {
+        if !is_object_id(older) || !is_object_id(newer) || !self.exists() {
             return Ok(false);
         }
-        let ended = self.git.ended(Run::of(&["merge-base", "--is-ancestor", older, newer])).await;
+        let ended = self.git.run(Run::of(&["merge-base", "--is-ancestor", older, newer])).await;
         match ended.map_err(|failure| self.failed(failure))? {
             ended if ended.code == 0 => Ok(true),
             ended if ended.code == 1 => Ok(false),
-            ended if self.holds(older).await? && self.holds(newer).await? => {
-                Err(self.failed(Failure::Ended { code: ended.code, stderr: ended.stderr }))
+            ended if self.has_commit(older).await? && self.has_commit(newer).await? => {
+                Err(self.failed(Failure::Exited { code: ended.code, stderr: ended.stderr }))
             }
             _ => Ok(false),
         }
     }
 
     /// Returns true if the directory contains a repository.
-    fn is_there(&self) -> bool {
+    fn exists(&self) -> bool {
         self.git.folder().join("HEAD").is_file()
     }
 
     /// Initialises the repository if needed and removes locks left by a killed run.
-    async fn make_ready(&self) -> PortResult<()> {
+    async fn ensure_initialized(&self) -> PortResult<()> {
         let folder = self.git.folder();
         let damaged = |e: std::io::Error| PortError::Unavailable { what: format!("{}", folder.display()), why: e.to_string() };
         tokio::fs::create_dir_all(folder).await.map_err(damaged)?;
@@ -124,9 +124,9 @@ impl Mirror {
                 _ => {}
             }
         }
-        if !self.is_there() {
+        if !self.exists() {
             let run = Run::of(&["init", "--quiet", "--bare", "--template=", "--object-format=sha1"]);
-            self.git.said(run).await.map_err(|failure| self.failed(failure))?;
+            self.git.output(run).await.map_err(|failure| self.failed(failure))?;
         }
         Ok(())
     }

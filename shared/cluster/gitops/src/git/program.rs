@@ -12,11 +12,11 @@ use tokio::process::{Child, Command};
 /// Maximum size of the output. No expected output comes near it.
 const OUTPUT_MAX_BYTES: u64 = 64 << 20;
 /// Maximum size of the stored error output.
-const COMPLAINT_MAX_BYTES: u64 = 4096;
+const STDERR_MAX_BYTES: u64 = 4096;
 /// Environment variables that git inherits. All others are removed.
-const PASSED_ON: [&str; 5] = ["PATH", "HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"];
+const INHERITED_ENV: [&str; 5] = ["PATH", "HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"];
 /// Settings that override those of the repository and the user.
-const FIXED: [&str; 6] = [
+const FORCED_CONFIG: [&str; 6] = [
     "gc.auto=0",
     "maintenance.auto=false",
     "core.hooksPath=/dev/null",
@@ -56,7 +56,7 @@ impl<'a> Run<'a> {
 
 /// The result of a run.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct RunOutput {
     /// The exit code, or -1 if a signal ended the process.
     pub code: i32,
     pub stdout: Vec<u8>,
@@ -75,9 +75,9 @@ impl Git {
     }
 
     /// Runs git and returns its result, whatever the exit code.
-    pub(crate) async fn ended(&self, run: Run<'_>) -> Result<Ended, Failure> {
+    pub(crate) async fn run(&self, run: Run<'_>) -> Result<RunOutput, Failure> {
         let mut child = self.command(&run).spawn().map_err(|e| Failure::NotStarted(e.to_string()))?;
-        let _group = Group::of(&child);
+        let _group = ProcessGroup::of(&child);
         match tokio::time::timeout(self.timeout, finish(&mut child, run.input.unwrap_or_default())).await {
             Ok(ended) => ended,
             Err(_) => Err(Failure::Timeout),
@@ -85,22 +85,22 @@ impl Git {
     }
 
     /// Runs git and returns its output. A non-zero exit code is an error.
-    pub(crate) async fn said(&self, run: Run<'_>) -> Result<Vec<u8>, Failure> {
-        let ended = self.ended(run).await?;
-        if ended.code == 0 { Ok(ended.stdout) } else { Err(Failure::Ended { code: ended.code, stderr: ended.stderr }) }
+    pub(crate) async fn output(&self, run: Run<'_>) -> Result<Vec<u8>, Failure> {
+        let ended = self.run(run).await?;
+        if ended.code == 0 { Ok(ended.stdout) } else { Err(Failure::Exited { code: ended.code, stderr: ended.stderr }) }
     }
 
-    /// Same as [`Git::said`], but returns text without the final line break.
+    /// Same as [`Git::output`], but returns text without the final line break.
     pub(crate) async fn line(&self, run: Run<'_>) -> Result<String, Failure> {
-        let said = self.said(run).await?;
-        Ok(String::from_utf8_lossy(&said).trim_end_matches('\n').to_owned())
+        let output = self.output(run).await?;
+        Ok(String::from_utf8_lossy(&output).trim_end_matches('\n').to_owned())
     }
 
     fn command(&self, run: &Run<'_>) -> Command {
         let mut command = Command::new("git");
         command.env_clear().current_dir(&self.folder).kill_on_drop(true).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        for name in PASSED_ON {
+        for name in INHERITED_ENV {
             if let Some(value) = std::env::var_os(name) {
                 command.env(name, value);
             }
@@ -109,7 +109,7 @@ impl Git {
         command.env("GIT_CONFIG_GLOBAL", "/dev/null").env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_TERMINAL_PROMPT", "0");
         command.env("GIT_LITERAL_PATHSPECS", "1").env("GIT_NO_REPLACE_OBJECTS", "1").env("LC_ALL", "C");
         command.envs(self.access.variables()).envs(run.variables.iter().map(|(name, value)| (name, value)));
-        for setting in FIXED.into_iter().chain(run.settings.iter().map(String::as_str)) {
+        for setting in FORCED_CONFIG.into_iter().chain(run.settings.iter().map(String::as_str)) {
             command.args(["-c", setting]);
         }
         command.args(&run.args);
@@ -117,7 +117,7 @@ impl Git {
     }
 }
 
-async fn finish(child: &mut Child, input: &[u8]) -> Result<Ended, Failure> {
+async fn finish(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
     let broken = |e: std::io::Error| Failure::NotStarted(e.to_string());
     let (mut stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let write = async {
@@ -127,31 +127,31 @@ async fn finish(child: &mut Child, input: &[u8]) -> Result<Ended, Failure> {
         }
     };
     let read = async {
-        let mut said = Vec::new();
+        let mut output = Vec::new();
         if let Some(stdout) = stdout {
-            stdout.take(OUTPUT_MAX_BYTES + 1).read_to_end(&mut said).await?;
+            stdout.take(OUTPUT_MAX_BYTES + 1).read_to_end(&mut output).await?;
         }
-        Ok::<_, std::io::Error>(said)
+        Ok::<_, std::io::Error>(output)
     };
     let listen = async {
-        let mut complaint = Vec::new();
+        let mut error_output = Vec::new();
         if let Some(mut stderr) = stderr {
-            (&mut stderr).take(COMPLAINT_MAX_BYTES).read_to_end(&mut complaint).await?;
+            (&mut stderr).take(STDERR_MAX_BYTES).read_to_end(&mut error_output).await?;
             tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await?;
         }
-        Ok::<_, std::io::Error>(complaint)
+        Ok::<_, std::io::Error>(error_output)
     };
     // If there is too much output, stop at once without reading the rest.
     let both = async {
-        let ((), said, complaint) = tokio::join!(write, read, listen);
-        Ok::<_, std::io::Error>((said?, complaint?))
+        let ((), output, error_output) = tokio::join!(write, read, listen);
+        Ok::<_, std::io::Error>((output?, error_output?))
     };
-    let (stdout, complaint) = both.await.map_err(broken)?;
+    let (stdout, error_output) = both.await.map_err(broken)?;
     if stdout.len() as u64 > OUTPUT_MAX_BYTES {
-        return Err(Failure::TooMuch);
+        return Err(Failure::OutputTooLarge);
     }
     let status = child.wait().await.map_err(broken)?;
-    Ok(Ended { code: status.code().unwrap_or(-1), stdout, stderr: printable(&complaint) })
+    Ok(RunOutput { code: status.code().unwrap_or(-1), stdout, stderr: printable(&error_output) })
 }
 
 /// Joins the lines and removes control characters.
@@ -164,15 +164,15 @@ fn printable(text: &[u8]) -> String {
 /// Terminates the process group when dropped, including git's helpers such as ssh, even if the
 /// caller has stopped waiting. SIGTERM lets them remove their lock files. With `file://`, the group
 /// also contains the server side.
-struct Group(Option<Pid>);
+struct ProcessGroup(Option<Pid>);
 
-impl Group {
+impl ProcessGroup {
     fn of(child: &Child) -> Self {
         Self(child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw))
     }
 }
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
             // This fails if the group has already ended.

@@ -50,7 +50,7 @@ impl Mirror {
         let lease = format!("--force-with-lease={reference}:{expected}");
         let what = format!("{}:{reference}", commit.unwrap_or_default());
         let run = Run::of(&["push", "--porcelain", "--no-verify", "--no-signed", &lease, "--", self.url(), &what]);
-        let ended = self.git().ended(run).await.map_err(|failure| unanswered(&self.name(), failure))?;
+        let ended = self.git().run(run).await.map_err(|failure| transport_error(&self.name(), failure))?;
         outcome(&self.name(), reference, ended.code, &String::from_utf8_lossy(&ended.stdout), &ended.stderr)
     }
 
@@ -59,19 +59,19 @@ impl Mirror {
     ///
     /// # Errors
     /// `Refused` if the credentials do not allow it.
-    pub(crate) async fn may_push(&self, head: &str) -> PortResult<()> {
+    pub(crate) async fn check_push_permission(&self, head: &str) -> PortResult<()> {
         let what = format!("{head}:{}", self.reference());
         let run = Run::of(&["push", "--dry-run", "--porcelain", "--no-verify", "--no-signed", "--", self.url(), &what]);
-        match self.git().ended(run).await {
+        match self.git().run(run).await {
             // The branch may have moved in the meantime. The actual push detects that.
             Ok(ended) if ended.code == 0 || ended.stdout.contains(&b'!') => Ok(()),
-            Ok(ended) => Err(self.failed(Failure::Ended { code: ended.code, stderr: ended.stderr })),
+            Ok(ended) => Err(self.failed(Failure::Exited { code: ended.code, stderr: ended.stderr })),
             Err(failure) => Err(self.failed(failure)),
         }
     }
 }
 
-fn unanswered(what: &str, failure: Failure) -> PortError {
+fn transport_error(what: &str, failure: Failure) -> PortError {
     match failure {
         Failure::NotStarted(why) => PortError::Unavailable { what: "the git program".to_owned(), why },
         _ => PortError::Timeout { what: format!("the push to {what}") },
@@ -80,9 +80,9 @@ fn unanswered(what: &str, failure: Failure) -> PortError {
 
 /// Interprets the result for the branch. A line of `--porcelain` is
 /// `<flag>\t<from>:<to>\t<summary> (<reason>)`.
-fn outcome(what: &str, reference: &str, code: i32, said: &str, stderr: &str) -> PortResult<()> {
+fn outcome(what: &str, reference: &str, code: i32, output: &str, stderr: &str) -> PortResult<()> {
     let ours = |line: &&str| line.split('\t').nth(1).is_some_and(|refs| refs.rsplit(':').next() == Some(reference));
-    let line = said.lines().find(ours);
+    let line = output.lines().find(ours);
     match line.map(|line| (line.chars().next(), line.splitn(3, '\t').nth(2).unwrap_or_default())) {
         Some((Some('!'), reason)) if MOVED.iter().any(|words| reason.contains(words)) => Err(PortError::Conflict { what: what.to_owned() }),
         Some((Some('!'), reason)) => Err(PortError::Refused { what: what.to_owned(), why: format!("{reason}; {stderr}") }),
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_answer_of_a_push_is_told_apart() {
+    fn classifies_push_results() {
         let of = |line: &str| outcome("b", "refs/heads/main", i32::from(line.starts_with('!')), line, "");
         assert_eq!(of("To file:///r\n \tabc:refs/heads/main\t1..2\nDone\n"), Ok(()));
         assert_eq!(of("=\tabc:refs/heads/main\t[up to date]"), Ok(()));

@@ -39,23 +39,23 @@ impl Mirror {
         if !folder.is_empty() {
             args.extend(["--", folder]);
         }
-        let said = self.git().said(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
+        let output = self.git().output(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
         // Skip paths that are not UTF-8, because Picket could not write them.
-        let records = said.split(|byte| *byte == 0).filter_map(|record| std::str::from_utf8(record).ok());
+        let records = output.split(|byte| *byte == 0).filter_map(|record| std::str::from_utf8(record).ok());
         Ok(records.filter_map(entry_of).collect())
     }
 
     /// Lists the files below a folder that contain this text.
-    pub(crate) async fn holding(&self, commit: &str, folder: &str, text: &str) -> PortResult<Vec<String>> {
+    pub(crate) async fn files_containing(&self, commit: &str, folder: &str, text: &str) -> PortResult<Vec<String>> {
         let mut args = vec!["grep", "-I", "-l", "-z", "--fixed-strings", "-e", text, commit, "--"];
         if !folder.is_empty() {
             args.push(folder);
         }
-        let ended = self.git().ended(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
+        let ended = self.git().run(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
         match ended.code {
             0 => {}
             1 => return Ok(Vec::new()),
-            code => return Err(self.failed(Failure::Ended { code, stderr: ended.stderr })),
+            code => return Err(self.failed(Failure::Exited { code, stderr: ended.stderr })),
         }
         let prefix = format!("{commit}:");
         let records = ended.stdout.split(|byte| *byte == 0).filter_map(|record| std::str::from_utf8(record).ok());
@@ -72,19 +72,19 @@ impl Mirror {
             return Err(refused(&self.name(), &format!("{} files would have to be read", entries.len())));
         }
         if let Some(large) = entries.iter().find(|entry| entry.bytes > FILE_MAX_BYTES) {
-            return Err(refused(&large.path, &format!("it has {} bytes, and picket edits up to {FILE_MAX_BYTES}", large.bytes)));
+            return Err(refused(&large.path, &format!("it has {} bytes; the limit is {FILE_MAX_BYTES}", large.bytes)));
         }
         let wanted: String = entries.iter().map(|entry| format!("{}\n", entry.blob)).collect();
         let run = Run { input: Some(wanted.as_bytes()), ..Run::of(&["cat-file", "--batch"]) };
-        let said = self.git().said(run).await.map_err(|failure| self.failed(failure))?;
-        let mut rest = said.as_slice();
+        let output = self.git().output(run).await.map_err(|failure| self.failed(failure))?;
+        let mut rest = output.as_slice();
         let mut files = Vec::with_capacity(entries.len());
         for entry in entries {
             let body = next_blob(&mut rest).ok_or_else(|| PortError::Damaged {
                 what: self.name(),
-                why: format!("the copy's blob of {} cannot be read", entry.path),
+                why: format!("cannot read {} from the local mirror", entry.path),
             })?;
-            let text = std::str::from_utf8(body).map_err(|_| refused(&entry.path, "it is no text in UTF-8"))?;
+            let text = std::str::from_utf8(body).map_err(|_| refused(&entry.path, "it is not UTF-8 text"))?;
             files.push(File { path: entry.path.clone(), mode: entry.mode.clone(), text: text.to_owned() });
         }
         Ok(files)
@@ -107,9 +107,7 @@ fn entry_of(record: &str) -> Option<Entry> {
     is_plain.then(|| Some(Entry { path: path.to_owned(), mode: mode.to_owned(), blob: blob.to_owned(), bytes: bytes.parse().ok()? }))?
 }
 
-/// Parses `<id> blob <length>
-/// <bytes>
-/// ` and advances `rest`.
+/// Parses `<id> blob <length>\n<bytes>\n` and advances `rest`.
 fn next_blob<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let end = rest.iter().position(|byte| *byte == b'\n')?;
     let head = std::str::from_utf8(&rest[..end]).ok()?;

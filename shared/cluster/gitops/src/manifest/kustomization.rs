@@ -2,7 +2,7 @@
 
 use super::{folder_of, joined};
 use crate::git::File;
-use crate::yaml::{self, Told};
+use crate::yaml::{self, EditResult};
 use picket_core::action::RemediationKind;
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ pub(crate) fn is_kustomization(path: &str) -> bool {
     matches!(path.rsplit('/').next(), Some("kustomization.yaml" | "kustomization.yml" | "Kustomization"))
 }
 
-fn read(file: &File) -> Told<Value> {
+fn read(file: &File) -> EditResult<Value> {
     let documents = yaml::parse(&file.text).map_err(|why| format!("{}: {why}", file.path))?;
     let root = documents.first().and_then(|document| document.root.as_ref());
     root.map_or(Ok(Value::Null), yaml::value).map_err(|why| format!("{}: {why}", file.path))
@@ -39,16 +39,16 @@ fn overrides(kustomization: &Value, kind: &str, name: &str, remediation: Remedia
         return Some(format!("sets the replicas of {name}"));
     }
     if remediation == RemediationKind::Rollback && list(kustomization, "images").next().is_some() {
-        return Some("sets images: the history of the manifest is not that of what ran".to_owned());
+        return Some("sets images, so the manifest's history does not show what was deployed".to_owned());
     }
     let keys = ["patches", "patchesStrategicMerge", "patchesJson6902"];
-    let meant = keys.iter().flat_map(|key| list(kustomization, key)).any(|patch| is_meant(patch, kind, name));
+    let meant = keys.iter().flat_map(|key| list(kustomization, key)).any(|patch| may_target(patch, kind, name));
     meant.then(|| format!("patches {name}"))
 }
 
 /// Returns true if a patch may apply to the object: it contains the name, or it selects objects by
 /// something other than a literal name.
-fn is_meant(patch: &Value, kind: &str, name: &str) -> bool {
+fn may_target(patch: &Value, kind: &str, name: &str) -> bool {
     let field = |key: &str| patch.get("target").and_then(|target| target.get(key)).and_then(Value::as_str);
     let by_selector = patch.get("target").is_some() && field("name").is_none() && field("kind").is_none_or(|of| of == kind);
     // Target names are regular expressions. If the name may be a pattern, assume that it matches.
@@ -58,7 +58,7 @@ fn is_meant(patch: &Value, kind: &str, name: &str) -> bool {
 
 /// Returns the namespace set by the nearest kustomization above the manifest, or
 /// `None` if none sets one.
-pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> Told<Option<String>> {
+pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> EditResult<Option<String>> {
     let mut folder = folder_of(manifest);
     loop {
         for file in kustomizations.iter().filter(|file| folder_of(&file.path) == folder) {
@@ -78,7 +78,7 @@ pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> Told<Opti
 ///
 /// # Errors
 /// Returns an error if a kustomization cannot be read.
-pub(crate) fn listing<'a>(kustomizations: &'a [File], manifest: &str, name: &str) -> Told<Vec<(&'a File, String)>> {
+pub(crate) fn listing<'a>(kustomizations: &'a [File], manifest: &str, name: &str) -> EditResult<Vec<(&'a File, String)>> {
     let mut found = Vec::new();
     for file in kustomizations {
         let read = read(file)?;

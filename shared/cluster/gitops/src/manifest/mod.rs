@@ -5,7 +5,7 @@ mod kustomization;
 pub(crate) use kustomization::{is_kustomization, listing, namespace_of, obstacle};
 
 use crate::git::File;
-use crate::yaml::{self, Node, Told};
+use crate::yaml::{self, Node, EditResult};
 use serde_json::Value;
 
 /// An object in a manifest file.
@@ -20,14 +20,14 @@ pub(crate) struct Manifest {
 
 /// Identifies an object.
 #[derive(Copy, Clone, Debug)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct ObjectKey<'a> {
     pub kind: &'a str,
     /// The namespace. A manifest may omit it.
     pub namespace: &'a str,
     pub name: &'a str,
 }
 
-impl Wanted<'_> {
+impl ObjectKey<'_> {
     fn is(&self, root: &Node) -> bool {
         let field = |path: [&str; 2]| root.get(path[0]).and_then(|node| node.get(path[1])).and_then(Node::text);
         root.get("kind").and_then(Node::text) == Some(self.kind)
@@ -41,7 +41,7 @@ impl Wanted<'_> {
 /// # Errors
 /// Returns an error if the text cannot be parsed, or if the meaning of such a document depends on
 /// anchors, aliases, tags or merge keys.
-pub(crate) fn within(text: &str, wanted: Wanted<'_>) -> Told<Vec<Manifest>> {
+pub(crate) fn find_in_text(text: &str, wanted: ObjectKey<'_>) -> EditResult<Vec<Manifest>> {
     let documents = yaml::parse(text)?;
     let roots = documents.iter().enumerate().filter_map(|(index, document)| Some((index, document.root.as_ref()?)));
     let manifest = |(index, root): (usize, &Node)| {
@@ -56,12 +56,12 @@ pub(crate) fn within(text: &str, wanted: Wanted<'_>) -> Told<Vec<Manifest>> {
 ///
 /// # Errors
 /// Returns an error if there is none or more than one, or if the text cannot be parsed.
-pub(crate) fn only(text: &str, wanted: Wanted<'_>) -> Told<Manifest> {
-    let mut found = within(text, wanted)?;
+pub(crate) fn find_unique(text: &str, wanted: ObjectKey<'_>) -> EditResult<Manifest> {
+    let mut found = find_in_text(text, wanted)?;
     match (found.pop(), found.len()) {
         (Some(manifest), 0) => Ok(manifest),
-        (None, _) => Err(format!("it holds no {} {}", wanted.kind, wanted.name)),
-        (_, more) => Err(format!("it holds {} of {} {}", more + 1, wanted.kind, wanted.name)),
+        (None, _) => Err(format!("the file contains no {} {}", wanted.kind, wanted.name)),
+        (_, more) => Err(format!("the file contains {} definitions of {} {}", more + 1, wanted.kind, wanted.name)),
     }
 }
 
@@ -69,20 +69,20 @@ pub(crate) fn only(text: &str, wanted: Wanted<'_>) -> Told<Manifest> {
 ///
 /// # Errors
 /// Returns an error if there are several, or if a file that may contain one cannot be parsed.
-pub(crate) fn find(files: &[File], wanted: Wanted<'_>) -> Told<Option<(usize, Manifest)>> {
+pub(crate) fn find(files: &[File], wanted: ObjectKey<'_>) -> EditResult<Option<(usize, Manifest)>> {
     let mut found = Vec::new();
-    for (place, file) in files.iter().enumerate() {
-        match within(&file.text, wanted) {
-            Ok(manifests) => found.extend(manifests.into_iter().map(|manifest| (place, manifest))),
+    for (position, file) in files.iter().enumerate() {
+        match find_in_text(&file.text, wanted) {
+            Ok(manifests) => found.extend(manifests.into_iter().map(|manifest| (position, manifest))),
             Err(why) if file.text.contains(wanted.kind) => {
-                return Err(format!("{} may hold it and cannot be read as a plain manifest: {why}", file.path));
+                return Err(format!("{} may define it but cannot be read as a plain manifest: {why}", file.path));
             }
             Err(_) => {}
         }
     }
     if found.len() > 1 {
-        let paths: Vec<_> = found.iter().map(|(place, _)| files[*place].path.as_str()).collect();
-        return Err(format!("{} manifests are of it: {}", found.len(), paths.join(", ")));
+        let paths: Vec<_> = found.iter().map(|(position, _)| files[*position].path.as_str()).collect();
+        return Err(format!("{} manifests define it: {}", found.len(), paths.join(", ")));
     }
     Ok(found.pop())
 }

@@ -1,8 +1,8 @@
 //! Plans the undo of an action [M5].
 
-use super::{Manifest, Reading, STAMP, Text, edited, quarantine, spliced, target, wanted};
-use crate::pointer::{Fields, standing};
-use crate::yaml::Told;
+use super::{Manifest, Reading, STAMP, EditedFile, edited, quarantine, spliced, target, object_key};
+use crate::pointer::{Fields, values_at};
+use crate::yaml::EditResult;
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::outcome::Receipt;
 use picket_core::quarantine::lifted_spec;
@@ -10,21 +10,21 @@ use serde_json::Value;
 
 /// Every field that the action wrote must be unchanged. Only these fields are restored. If the file
 /// is still exactly as the action left it, the earlier file is restored byte by byte.
-pub(super) fn text(action: &Action, reading: &Reading, found: Option<&Manifest>, receipt: &Receipt) -> Told<Text> {
+pub(super) fn text(action: &Action, reading: &Reading, found: Option<&Manifest>, receipt: &Receipt) -> EditResult<EditedFile> {
     if action.kind().reversibility() == Reversibility::None {
-        return Err(format!("{} cannot be taken back", action.kind()));
+        return Err(format!("{} cannot be undone", action.kind()));
     }
     if receipt.object != target(action) {
-        return Err("the receipt is of another object".to_owned());
+        return Err("the receipt belongs to another object".to_owned());
     }
     let (file, found) = reading.file.as_ref().zip(found).ok_or("it does not exist any more")?;
     let written = |fields: &Fields| -> Fields {
         fields.iter().filter(|(pointer, _)| *pointer != STAMP).map(|(p, v)| (p.clone(), v.clone())).collect()
     };
     let (before, after) = (written(&receipt.before), written(&receipt.after));
-    for (pointer, value) in standing(&found.object, after.keys()) {
+    for (pointer, value) in values_at(&found.object, after.keys()) {
         if after[&pointer] != value {
-            return Err(format!("{pointer} was changed since by somebody else: it is {value}, the act had left {}", after[&pointer]));
+            return Err(format!("{pointer} was changed by another writer: it is {value}, but the action set it to {}", after[&pointer]));
         }
     }
     let keys: Vec<String> = before.keys().cloned().collect();
@@ -39,13 +39,13 @@ pub(super) fn text(action: &Action, reading: &Reading, found: Option<&Manifest>,
     let mut file = file.clone();
     file.text = edited(&file, found, &single)?;
     for pointer in whole.keys() {
-        let earlier = reading.earlier.as_ref().ok_or("the branch does not hold the file any more as it was before the act")?;
-        file.text = spliced(&file, wanted(&target(action)), pointer, earlier)?;
+        let earlier = reading.earlier.as_ref().ok_or("the branch no longer contains the version of the file from before the action")?;
+        file.text = spliced(&file, object_key(&target(action)), pointer, earlier)?;
     }
-    let now = crate::manifest::only(&file.text, wanted(&target(action)))?;
-    let restored = standing(&now.object, whole.keys());
+    let now = crate::manifest::find_unique(&file.text, object_key(&target(action)))?;
+    let restored = values_at(&now.object, whole.keys());
     if restored.iter().any(|(pointer, value): (&String, &Value)| whole.get(pointer) != Some(value)) {
-        return Err("the file before the act does not say what the receipt says".to_owned());
+        return Err("the file from before the action does not match the receipt".to_owned());
     }
     Ok((keys, file.text))
 }

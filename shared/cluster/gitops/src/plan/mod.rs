@@ -9,9 +9,9 @@ pub(crate) use fields::restarted_at;
 pub(crate) use quarantine::file_name;
 
 use crate::git::{Change, File};
-use crate::manifest::{self, Manifest, Wanted};
-use crate::pointer::{self, Fields, standing};
-use crate::yaml::{self, Told};
+use crate::manifest::{self, Manifest, ObjectKey};
+use crate::pointer::{self, Fields, values_at};
+use crate::yaml::{self, EditResult};
 use picket_core::action::{Action, Remediation};
 use picket_core::outcome::{IN_GIT, ObjectRef};
 use picket_core::proposal::Work;
@@ -46,12 +46,12 @@ pub(crate) struct Reading {
     pub listed_in: Vec<(File, String)>,
     /// The pull request to merge.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub request: Option<Requested>,
+    pub request: Option<CheckedRequest>,
 }
 
 /// A pull request with successful checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Requested {
+pub(crate) struct CheckedRequest {
     /// The head of its branch.
     pub commit: String,
     /// For a restart: the time in the changed file.
@@ -60,7 +60,7 @@ pub(crate) struct Requested {
 
 /// The changes to commit, and the fields for the receipt.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Planned {
+pub(crate) struct Plan {
     pub changes: Vec<Change>,
     pub before: Fields,
     pub after: Fields,
@@ -80,19 +80,19 @@ pub(crate) fn target(action: &Action) -> ObjectRef {
 }
 
 /// Returns the object's identity as used in manifests.
-pub(crate) fn wanted(at: &ObjectRef) -> Wanted<'_> {
-    Wanted { kind: at.kind.strip_prefix(IN_GIT).unwrap_or(&at.kind), namespace: &at.namespace, name: &at.name }
+pub(crate) fn object_key(at: &ObjectRef) -> ObjectKey<'_> {
+    ObjectKey { kind: at.kind.strip_prefix(IN_GIT).unwrap_or(&at.kind), namespace: &at.namespace, name: &at.name }
 }
 
 /// Computes the commit for the work. `at` is the time of the commit.
 ///
 /// # Errors
 /// Returns why the files do not allow the change.
-pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> Told<Planned> {
+pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> EditResult<Plan> {
     let action = work.action();
     let target = target(action);
-    let found = reading.file.as_ref().map(|file| manifest::only(&file.text, wanted(&target))).transpose()?;
-    if let Some(why) = found.as_ref().and_then(|manifest| hands_off(&manifest.object)) {
+    let found = reading.file.as_ref().map(|file| manifest::find_unique(&file.text, object_key(&target))).transpose()?;
+    if let Some(why) = found.as_ref().and_then(|manifest| unmanaged_reason(&manifest.object)) {
         return Err(why.to_owned());
     }
     let text = match work {
@@ -100,32 +100,32 @@ pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> Told<Planne
         Work::Do { .. } => forward(action, reading, found.as_ref(), at)?,
     };
     let (keys, text) = text;
-    let made = manifest::only(&text, wanted(&target)).map_err(|why| format!("it cannot be edited in place: {why}"))?;
+    let made = manifest::find_unique(&text, object_key(&target)).map_err(|why| format!("it cannot be edited in place: {why}"))?;
     let old = found.map_or(Value::Null, |manifest| manifest.object);
-    let (before, after) = (standing(&old, &keys), standing(&made.object, &keys));
+    let (before, after) = (values_at(&old, &keys), values_at(&made.object, &keys));
     if before == after {
-        return Err("it is so already".to_owned());
+        return Err("already in the desired state".to_owned());
     }
     let mode = reading.file.as_ref().map_or_else(|| "100644".to_owned(), |file| file.mode.clone());
     let mut changes = vec![Change { path: reading.path.clone(), mode, text }];
     for (file, listed) in &reading.listed_in {
         changes.push(Change { path: file.path.clone(), mode: file.mode.clone(), text: yaml::append(&file.text, "resources", listed)? });
     }
-    Ok(Planned { changes, before, after })
+    Ok(Plan { changes, before, after })
 }
 
 /// Returns the reason if Picket must not change this object.
-pub(crate) fn hands_off(object: &Value) -> Option<&'static str> {
+pub(crate) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
     let managed = object.pointer("/metadata/labels").and_then(|labels| labels.get("picket.dev/managed"))?;
     (managed == &json!("false") || managed == &json!(false)).then_some("it is labelled picket.dev/managed=false")
 }
 
 /// The changed pointers for the receipt, and the file's new text.
-type Text = (Vec<String>, String);
+type EditedFile = (Vec<String>, String);
 
-fn forward(action: &Action, reading: &Reading, found: Option<&Manifest>, at: Timestamp) -> Told<Text> {
+fn forward(action: &Action, reading: &Reading, found: Option<&Manifest>, at: Timestamp) -> EditResult<EditedFile> {
     match &action.remediation {
-        Remediation::RenewCertificate { .. } => Err("a certificate's renewal is asked of the cluster: nothing in git says it".to_owned()),
+        Remediation::RenewCertificate { .. } => Err("a certificate can be renewed only through the cluster's API, not through git".to_owned()),
         Remediation::Quarantine => {
             if found.is_some_and(|policy| !quarantine::is_ours(&policy.object)) {
                 return Err("a policy of this name exists and is not picket's".to_owned());
@@ -135,9 +135,9 @@ fn forward(action: &Action, reading: &Reading, found: Option<&Manifest>, at: Tim
         }
         Remediation::Rollback { .. } => {
             let file = reading.file.as_ref().ok_or("it does not exist")?;
-            let earlier = reading.earlier.as_ref().ok_or("the branch's history knows no other pod template of it")?;
+            let earlier = reading.earlier.as_ref().ok_or("the branch's history has no other pod template for it")?;
             let pointer = "/spec/template".to_owned();
-            Ok((vec![pointer.clone()], spliced(file, wanted(&target(action)), &pointer, earlier)?))
+            Ok((vec![pointer.clone()], spliced(file, object_key(&target(action)), &pointer, earlier)?))
         }
         remediation => {
             let (file, found) = reading.file.as_ref().zip(found).ok_or("it does not exist")?;
@@ -151,30 +151,30 @@ fn forward(action: &Action, reading: &Reading, found: Option<&Manifest>, at: Tim
 }
 
 /// Sets fields in the file and verifies the result.
-pub(super) fn edited(file: &File, found: &Manifest, fields: &Fields) -> Told<String> {
+pub(super) fn edited(file: &File, found: &Manifest, fields: &Fields) -> EditResult<String> {
     let (mut text, mut expected) = (file.text.clone(), found.object.clone());
     for (pointer, value) in fields {
         if found.object.pointer(pointer).unwrap_or(&Value::Null) != value {
             text = yaml::set(&text, found.index, pointer, value)?;
-            pointer::set(&mut expected, pointer, value).ok_or_else(|| format!("{pointer} leads nowhere"))?;
+            pointer::set(&mut expected, pointer, value).ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
         }
     }
     checked(text, found.index, &expected)
 }
 
 /// Replaces one entry of the file by its earlier text and verifies the result.
-pub(super) fn spliced(file: &File, wanted: Wanted<'_>, pointer: &str, earlier: &str) -> Told<String> {
-    let (found, old) = (manifest::only(&file.text, wanted)?, manifest::only(earlier, wanted)?);
+pub(super) fn spliced(file: &File, wanted: ObjectKey<'_>, pointer: &str, earlier: &str) -> EditResult<String> {
+    let (found, old) = (manifest::find_unique(&file.text, wanted)?, manifest::find_unique(earlier, wanted)?);
     let text = yaml::splice(&file.text, found.index, pointer, earlier, old.index)?;
     let mut expected = found.object;
-    let value = old.object.pointer(pointer).ok_or_else(|| format!("{pointer} was not there"))?;
-    pointer::set(&mut expected, pointer, value).ok_or_else(|| format!("{pointer} leads nowhere"))?;
+    let value = old.object.pointer(pointer).ok_or_else(|| format!("{pointer} is missing from the earlier version"))?;
+    pointer::set(&mut expected, pointer, value).ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
     checked(text, found.index, &expected)
 }
 
 /// Verifies an in-place edit by parsing the new text.
-fn checked(text: String, index: usize, expected: &Value) -> Told<String> {
+fn checked(text: String, index: usize, expected: &Value) -> EditResult<String> {
     let documents = yaml::parse(&text).map_err(|why| format!("it cannot be edited in place: {why}"))?;
     let made = documents.get(index).and_then(|document| document.root.as_ref()).map(yaml::value).transpose()?;
-    if made.as_ref() == Some(expected) { Ok(text) } else { Err("it cannot be edited in place without changing more".to_owned()) }
+    if made.as_ref() == Some(expected) { Ok(text) } else { Err("it cannot be edited in place without changing other fields".to_owned()) }
 }

@@ -44,15 +44,15 @@ impl GitOpsSettings {
     pub fn problems(&self) -> Vec<GitOpsProblem> {
         let mut check = Check::default();
         let seconds = |s: u64| !(1..=TIMEOUT_S_MAX).contains(&s);
-        check.when(seconds(self.git_timeout_s), "git_timeout_s", "write 1 to 120");
-        check.when(seconds(self.http_timeout_s), "http_timeout_s", "write 1 to 120");
-        check.when(!is_name(&self.author_name), "author_name", "write a name without `<`, `>` and line breaks");
+        check.when(seconds(self.git_timeout_s), "git_timeout_s", "must be between 1 and 120");
+        check.when(seconds(self.http_timeout_s), "http_timeout_s", "must be between 1 and 120");
+        check.when(!is_name(&self.author_name), "author_name", "must be a name without `<`, `>` or line breaks");
         let is_address = is_name(&self.author_email) && self.author_email.contains('@') && !self.author_email.contains(' ');
-        check.when(!is_address, "author_email", "write an address, `picket@example.com`");
+        check.when(!is_address, "author_email", "must be an email address such as `picket@example.com`");
         for (key, file) in [("signing_key_file", &self.signing_key_file), ("allowed_signers_file", &self.allowed_signers_file)] {
-            check.when(!is_file(file), key, "write an absolute path without quotes, or nothing");
+            check.when(!is_file(file), key, "must be empty or an absolute path without quotes");
         }
-        check.when(self.entries.len() > ENTRIES_MAX, "entries", "there may be 500");
+        check.when(self.entries.len() > ENTRIES_MAX, "entries", "must have at most 500 entries");
         let mut taken = BTreeSet::new();
         for (index, entry) in self.entries.iter().enumerate().take(ENTRIES_MAX) {
             entry.check(&format!("entries[{index}]"), &mut taken, &mut check);
@@ -67,12 +67,12 @@ impl GitOpsEntry {
         check.when(self.cluster.is_empty(), &key("cluster"), "name a cluster of `mesh.clusters`");
         check.when(self.namespaces.is_empty(), &key("namespaces"), "name at least one namespace");
         for namespace in &self.namespaces {
-            check.when(!is_label(namespace), &key("namespaces"), &format!("`{namespace}` is no name of a namespace"));
+            check.when(!is_label(namespace), &key("namespaces"), &format!("`{namespace}` is not a valid namespace name"));
             let first = taken.insert((&self.cluster, namespace));
-            check.when(!first, &key("namespaces"), &format!("`{namespace}` of {} stands in an entry above too", self.cluster));
+            check.when(!first, &key("namespaces"), &format!("`{namespace}` of {} is already in an earlier entry", self.cluster));
         }
-        check.when(!is_branch(&self.branch), &key("branch"), "write a branch's name, `main`");
-        check.when(!is_path(&self.path), &key("path"), "write a folder of the repository without `.` and `..`, `clusters/east`");
+        check.when(!is_branch(&self.branch), &key("branch"), "must be a branch name such as `main`");
+        check.when(!is_path(&self.path), &key("path"), "must be a folder in the repository without `.` or `..`, such as `clusters/east`");
         self.check_repository(at, check);
         self.forge.check(&format!("{at}.forge"), check);
         self.controller.check(&format!("{at}.controller"), check);
@@ -87,16 +87,16 @@ impl GitOpsEntry {
         check.when(
             !plain || self.transport().is_none(),
             &key("repository"),
-            "write `ssh://git@host/path`, `https://host/path` or `file:///path`",
+            "must be `ssh://git@host/path`, `https://host/path` or `file:///path`",
         );
         let account = host.rsplit_once('@').map_or("", |(account, _)| account);
         let https = self.transport() == Some(Transport::Https);
         check.when(
             account.contains(':') || https && !account.is_empty(),
             &key("repository"),
-            "no account or password belongs in the address: use `ssh_key_file`, or `https_user` and `https_token_file`",
+            "the URL must not contain credentials: use `ssh_key_file`, or `https_user` and `https_token_file`",
         );
-        check.when(rest.starts_with('-') || host.contains("@-"), &key("repository"), "a host does not begin with `-`");
+        check.when(rest.starts_with('-') || host.contains("@-"), &key("repository"), "the host must not begin with `-`");
         let files = [
             ("ssh_key_file", &self.ssh_key_file),
             ("known_hosts_file", &self.known_hosts_file),
@@ -104,14 +104,14 @@ impl GitOpsEntry {
             ("https_ca_file", &self.https_ca_file),
         ];
         for (name, file) in files {
-            check.when(!is_file(file), &key(name), "write an absolute path without quotes, or nothing");
+            check.when(!is_file(file), &key(name), "must be empty or an absolute path without quotes");
         }
         if self.transport() == Some(Transport::Ssh) {
-            check.when(self.ssh_key_file.is_empty(), &key("ssh_key_file"), "over ssh a private key is needed");
-            check.when(self.known_hosts_file.is_empty(), &key("known_hosts_file"), "over ssh the server's keys are needed");
+            check.when(self.ssh_key_file.is_empty(), &key("ssh_key_file"), "is required for an ssh repository");
+            check.when(self.known_hosts_file.is_empty(), &key("known_hosts_file"), "is required for an ssh repository");
         }
         if https {
-            check.when(self.https_token_file.is_empty(), &key("https_token_file"), "over https a token is needed");
+            check.when(self.https_token_file.is_empty(), &key("https_token_file"), "is required for an https repository");
         }
     }
 }
@@ -125,7 +125,7 @@ impl ForgeSettings {
         let parts: Vec<&str> = self.project.split('/').collect();
         let whole = parts.iter().all(|part| !part.is_empty() && !matches!(*part, "." | "..") && part.chars().all(is_safe));
         let counted = if self.kind == ForgeKind::GitHub { parts.len() == 2 } else { parts.len() >= 2 };
-        check.when(!whole || !counted, &format!("{at}.project"), "write `owner/name`");
+        check.when(!whole || !counted, &format!("{at}.project"), "must be `owner/name`");
     }
 }
 
@@ -137,7 +137,7 @@ impl ControllerSettings {
         check_api(at, "url", &self.url, &self.token_file, &self.ca_file, check);
         check.when(!is_label(&self.application), &format!("{at}.application"), "name the Application or Kustomization");
         let named = is_label(&self.namespace) || self.kind == ControllerKind::ArgoCd && self.namespace.is_empty();
-        check.when(!named, &format!("{at}.namespace"), "name the namespace that it is in");
+        check.when(!named, &format!("{at}.namespace"), "name the namespace of the Application or Kustomization");
     }
 }
 
@@ -151,9 +151,9 @@ fn check_api(at: &str, name: &str, url: &str, token_file: &str, ca_file: &str, c
             && url.query().is_none()
             && url.fragment().is_none()
     });
-    check.when(!good, &format!("{at}.{name}"), "write an `https://` address without account; `http://` only on this machine");
-    check.when(token_file.is_empty() || !is_file(token_file), &format!("{at}.token_file"), "write the absolute path of the token's file");
-    check.when(!is_file(ca_file), &format!("{at}.ca_file"), "write an absolute path, or nothing");
+    check.when(!good, &format!("{at}.{name}"), "must be an `https://` URL without credentials; `http://` is allowed only on loopback");
+    check.when(token_file.is_empty() || !is_file(token_file), &format!("{at}.token_file"), "must be the absolute path of the token file");
+    check.when(!is_file(ca_file), &format!("{at}.ca_file"), "must be empty or an absolute path");
 }
 
 fn is_safe(c: char) -> bool {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_good_configuration_has_no_problem_and_each_bad_key_is_named() {
+    fn reports_each_invalid_key() {
         assert_eq!(good().problems(), []);
         assert_eq!(problem(|s| s.entries[0].repository = "git@host:team/deploy.git".into()), ["entries[0].repository"]);
         assert_eq!(problem(|s| s.entries[0].repository = "ssh://git:secret@host/r".into()), ["entries[0].repository"]);

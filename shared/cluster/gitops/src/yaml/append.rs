@@ -1,17 +1,17 @@
 //! Appends an item to a list of strings.
 
 use super::tree::{Kind, parse};
-use super::{Told, lines, scalar};
+use super::{EditResult, lines, scalar};
 
 /// Appends `text` to the list at the top-level `key`. The file must contain exactly one document.
 ///
 /// # Errors
 /// Returns an error if there is no such list or it is empty.
-pub(crate) fn append(source: &str, key: &str, text: &str) -> Told<String> {
+pub(crate) fn append(source: &str, key: &str, text: &str) -> EditResult<String> {
     let documents = parse(source)?;
-    let [document] = documents.as_slice() else { return Err("it has not exactly one document".to_owned()) };
+    let [document] = documents.as_slice() else { return Err("the file must contain exactly one document".to_owned()) };
     let list = document.root.as_ref().and_then(|root| root.get(key)).ok_or_else(|| format!("it has no `{key}`"))?;
-    let (Kind::List(items), false) = (&list.kind, list.is_marked) else { return Err(format!("`{key}` is no plain list")) };
+    let (Kind::List(items), false) = (&list.kind, list.has_anchor_or_tag) else { return Err(format!("`{key}` is not a plain list")) };
     let last = items.last().ok_or_else(|| format!("`{key}` is empty"))?;
     let (at, added) = if list.is_flow {
         (last.last(source), format!(", {}", scalar::key(text)))

@@ -1,13 +1,13 @@
 //! Sets or removes one field of one document and keeps every other byte.
 
 use super::tree::{Kind, Node, parse};
-use super::{Told, lines, scalar};
+use super::{EditResult, lines, scalar};
 use crate::pointer;
 use serde_json::Value;
 use std::ops::Range;
 
 /// A range of the text and its replacement.
-type Piece = (Range<usize>, String);
+type Replacement = (Range<usize>, String);
 
 /// Sets the scalar at `pointer` (RFC 6901) in document `index`. `null` removes the entry and the
 /// maps that become empty. Missing maps are created, missing list items are not.
@@ -15,65 +15,65 @@ type Piece = (Range<usize>, String);
 /// # Errors
 /// Returns an error if the field cannot be edited without changing anything else. The caller MUST
 /// verify the result by parsing it.
-pub(crate) fn set(source: &str, index: usize, pointer: &str, value: &Value) -> Told<String> {
+pub(crate) fn set(source: &str, index: usize, pointer: &str, value: &Value) -> EditResult<String> {
     let documents = parse(source)?;
     let root = documents.get(index).and_then(|document| document.root.as_ref()).ok_or("the document is empty")?;
     let steps = pointer::steps(pointer);
-    let told = |why: String| format!("{pointer} cannot be edited in place: {why}");
+    let to_error = |why: String| format!("{pointer} cannot be edited in place: {why}");
     let piece = if value.is_null() { removal(source, root, &steps) } else { writing(source, root, &steps, value) };
-    let (range, text) = piece.map_err(told)?;
+    let (range, text) = piece.map_err(to_error)?;
     let mut edited = source.to_owned();
     edited.replace_range(range, &text);
     Ok(edited)
 }
 
 /// Returns the existing nodes on the path, and the number of steps that they cover.
-fn deepest<'a>(root: &'a Node, steps: &[String]) -> Told<(Vec<&'a Node>, usize)> {
-    let mut way = vec![root];
+fn deepest<'a>(root: &'a Node, steps: &[String]) -> EditResult<(Vec<&'a Node>, usize)> {
+    let mut path = vec![root];
     for (taken, step) in steps.iter().enumerate() {
-        let at = way[way.len() - 1];
-        if at.is_marked || at.get("<<").is_some() {
-            return Err("an anchor, an alias, a tag or a merge key is on the way".to_owned());
+        let at = path[path.len() - 1];
+        if at.has_anchor_or_tag || at.get("<<").is_some() {
+            return Err("the path contains an anchor, an alias, a tag or a merge key".to_owned());
         }
         let next = match &at.kind {
             Kind::List(items) => Some(step.parse().ok().and_then(|n: usize| items.get(n)).ok_or("the list has no such item")?),
             Kind::Map(_) => at.get(step),
-            Kind::Scalar(..) | Kind::Alias => return Err("a scalar is on the way".to_owned()),
+            Kind::Scalar(..) | Kind::Alias => return Err("the path passes through a scalar".to_owned()),
         };
         match next {
-            Some(next) => way.push(next),
-            None => return Ok((way, taken)),
+            Some(next) => path.push(next),
+            None => return Ok((path, taken)),
         }
     }
-    Ok((way, steps.len()))
+    Ok((path, steps.len()))
 }
 
-fn writing(source: &str, root: &Node, steps: &[String], value: &Value) -> Told<Piece> {
-    let (way, taken) = deepest(root, steps)?;
-    let at = way[way.len() - 1];
+fn writing(source: &str, root: &Node, steps: &[String], value: &Value) -> EditResult<Replacement> {
+    let (path, taken) = deepest(root, steps)?;
+    let at = path[path.len() - 1];
     if taken < steps.len() {
         return insertion(source, at, &steps[taken..], value);
     }
-    let Kind::Scalar(old, style) = &at.kind else { return Err("it is no scalar".to_owned()) };
-    if at.is_marked {
-        return Err("it bears an anchor or a tag".to_owned());
+    let Kind::Scalar(old, style) = &at.kind else { return Err("it is not a scalar".to_owned()) };
+    if at.has_anchor_or_tag {
+        return Err("it has an anchor or a tag".to_owned());
     }
     if old.contains("{{") {
         return Err("it is a template".to_owned());
     }
     if at.is_unwritten() {
-        return Err("nothing is written there yet".to_owned());
+        return Err("it has no value".to_owned());
     }
     if source.get(at.start..at.end).is_none_or(|text| text.contains('\n')) {
-        return Err("it is written over several lines".to_owned());
+        return Err("it spans several lines".to_owned());
     }
     Ok((at.start..at.end, scalar::text(value, Some(*style))?))
 }
 
 /// Inserts new entries into an existing map.
-fn insertion(source: &str, map: &Node, missing: &[String], value: &Value) -> Told<Piece> {
+fn insertion(source: &str, map: &Node, missing: &[String], value: &Value) -> EditResult<Replacement> {
     if !matches!(map.kind, Kind::Map(_)) {
-        return Err("what holds it is no map".to_owned());
+        return Err("its parent is not a map".to_owned());
     }
     let value = scalar::text(value, None)?;
     if map.is_flow {
@@ -87,7 +87,7 @@ fn insertion(source: &str, map: &Node, missing: &[String], value: &Value) -> Tol
             None => (map.start..map.end, format!("{{{entry}}}")),
         });
     }
-    let (first, _) = map.entries().first().ok_or("what holds it is empty")?;
+    let (first, _) = map.entries().first().ok_or("its parent is empty")?;
     let (indent, newline) = (lines::column(source, first.start), lines::line_break(source));
     let mut text = String::new();
     for (depth, step) in missing.iter().enumerate() {
@@ -101,17 +101,17 @@ fn insertion(source: &str, map: &Node, missing: &[String], value: &Value) -> Tol
     Ok((at..at, text))
 }
 
-fn removal(source: &str, root: &Node, steps: &[String]) -> Told<Piece> {
-    let (way, taken) = deepest(root, steps)?;
+fn removal(source: &str, root: &Node, steps: &[String]) -> EditResult<Replacement> {
+    let (path, taken) = deepest(root, steps)?;
     if taken < steps.len() {
-        return Err("it is not there".to_owned());
+        return Err("it does not exist".to_owned());
     }
     // Also remove the parent maps that would become empty.
     let mut depth = steps.len();
-    while depth > 1 && way[depth - 1].entries().len() == 1 {
+    while depth > 1 && path[depth - 1].entries().len() == 1 {
         depth -= 1;
     }
-    let parent = way[depth - 1];
+    let parent = path[depth - 1];
     let Some((key, value)) = parent.entries().iter().find(|(key, _)| key.text() == Some(steps[depth - 1].as_str())) else {
         return Err("it is an item of a list".to_owned());
     };

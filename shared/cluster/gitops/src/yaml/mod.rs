@@ -19,4 +19,4 @@ pub(crate) use splice::splice;
 pub(crate) use tree::{Node, parse};
 
 /// A result with an error message for people: why a text cannot be parsed or edited in place.
-pub(crate) type Told<T> = Result<T, String>;
+pub(crate) type EditResult<T> = Result<T, String>;

@@ -1,6 +1,6 @@
 //! Converts YAML nodes to JSON according to the core schema (YAML 1.2.2, chapter 10.3).
 
-use super::Told;
+use super::EditResult;
 use super::tree::{Kind, Node};
 use granit_parser::ScalarStyle;
 use serde_json::{Map, Value};
@@ -10,21 +10,21 @@ use serde_json::{Map, Value};
 /// # Errors
 /// Returns an error if the node uses an alias, an anchor, a tag or a merge key, because its meaning
 /// then depends on other places.
-pub(crate) fn value(node: &Node) -> Told<Value> {
-    if node.is_marked {
+pub(crate) fn value(node: &Node) -> EditResult<Value> {
+    if node.has_anchor_or_tag {
         return Err("it uses an anchor, an alias or a tag".to_owned());
     }
     match &node.kind {
         Kind::Scalar(text, ScalarStyle::Plain) => Ok(plain(text)),
         Kind::Scalar(text, _) => Ok(Value::String(text.clone())),
-        Kind::List(items) => items.iter().map(value).collect::<Told<Vec<_>>>().map(Value::Array),
+        Kind::List(items) => items.iter().map(value).collect::<EditResult<Vec<_>>>().map(Value::Array),
         Kind::Map(entries) => {
             let mut map = Map::new();
             for (key, part) in entries {
                 match key.text() {
                     Some("<<") => return Err("it uses a merge key".to_owned()),
-                    Some(text) if !key.is_marked => map.insert(text.to_owned(), value(part)?),
-                    _ => return Err("it has a key that is no plain text".to_owned()),
+                    Some(text) if !key.has_anchor_or_tag => map.insert(text.to_owned(), value(part)?),
+                    _ => return Err("it has a key that is not plain text".to_owned()),
                 };
             }
             Ok(Value::Object(map))

@@ -1,18 +1,18 @@
 //! Writes values as scalars.
 
-use super::{Told, resolve};
+use super::{EditResult, resolve};
 use granit_parser::ScalarStyle;
 use serde_json::Value;
 
 /// Words that YAML 1.1 parsers, including Go's, do not read as strings.
-const TAKEN: [&str; 8] = ["y", "n", "yes", "no", "on", "off", "true", "false"];
+const RESERVED_WORDS: [&str; 8] = ["y", "n", "yes", "no", "on", "off", "true", "false"];
 
 /// Writes a value in the style of the previous one if possible.
 ///
 /// # Errors
 /// Returns an error for lists, maps and `null`.
-pub(super) fn text(value: &Value, stood: Option<ScalarStyle>) -> Told<String> {
-    match (value, stood) {
+pub(super) fn text(value: &Value, previous_style: Option<ScalarStyle>) -> EditResult<String> {
+    match (value, previous_style) {
         (Value::Number(number), _) => Ok(number.to_string()),
         (Value::Bool(flag), _) => Ok(flag.to_string()),
         (Value::String(text), Some(ScalarStyle::DoubleQuoted)) => Ok(quoted(text)),
@@ -21,7 +21,7 @@ pub(super) fn text(value: &Value, stood: Option<ScalarStyle>) -> Told<String> {
         }
         (Value::String(text), _) if is_plain(text) => Ok(text.clone()),
         (Value::String(text), _) => Ok(quoted(text)),
-        _ => Err("it is no plain value".to_owned()),
+        _ => Err("the value is not a scalar".to_owned()),
     }
 }
 
@@ -36,7 +36,7 @@ fn quoted(text: &str) -> String {
 pub(super) fn is_plain(text: &str) -> bool {
     let safe = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
     let begins = text.starts_with(|c: char| c.is_ascii_alphabetic());
-    let word = begins && text.chars().all(safe) && !TAKEN.contains(&text.to_ascii_lowercase().as_str());
+    let word = begins && text.chars().all(safe) && !RESERVED_WORDS.contains(&text.to_ascii_lowercase().as_str());
     (word || is_quantity(text)) && resolve::plain(text) == Value::String(text.to_owned())
 }
 

@@ -1,7 +1,7 @@
 //! Replaces one entry of a document by the same entry of another text, including comments.
 
 use super::tree::{Node, parse};
-use super::{Told, lines};
+use super::{EditResult, lines};
 use crate::pointer;
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use std::ops::Range;
 /// # Errors
 /// Returns an error if one of the entries shares its lines with others. The caller MUST verify
 /// the result by parsing it.
-pub(crate) fn splice(source: &str, index: usize, pointer: &str, from: &str, from_index: usize) -> Told<String> {
+pub(crate) fn splice(source: &str, index: usize, pointer: &str, from: &str, from_index: usize) -> EditResult<String> {
     let (old, old_column) = lines_of(source, index, pointer)?;
     let (new, new_column) = lines_of(from, from_index, pointer)?;
     let mut text = shifted(&from[new], new_column, old_column)?;
@@ -24,14 +24,14 @@ pub(crate) fn splice(source: &str, index: usize, pointer: &str, from: &str, from
 }
 
 /// Returns the range of an entry's lines, and its column.
-fn lines_of(source: &str, index: usize, pointer: &str) -> Told<(Range<usize>, usize)> {
+fn lines_of(source: &str, index: usize, pointer: &str) -> EditResult<(Range<usize>, usize)> {
     let documents = parse(source)?;
     let root = documents.get(index).and_then(|document| document.root.as_ref()).ok_or("the document is empty")?;
     let steps = pointer::steps(pointer);
-    let (last, way) = steps.split_last().ok_or("the whole document is no entry")?;
-    let parent = way.iter().try_fold(root, |at: &Node, step| at.get(step)).ok_or_else(|| format!("{pointer} is not there"))?;
+    let (last, path) = steps.split_last().ok_or("cannot replace the whole document")?;
+    let parent = path.iter().try_fold(root, |at: &Node, step| at.get(step)).ok_or_else(|| format!("{pointer} does not exist"))?;
     let entry = parent.entries().iter().find(|(key, _)| key.text() == Some(last.as_str()));
-    let (key, value) = entry.ok_or_else(|| format!("{pointer} is not there"))?;
+    let (key, value) = entry.ok_or_else(|| format!("{pointer} does not exist"))?;
     if parent.is_flow || !lines::is_first(source, key.start) {
         return Err(format!("{pointer} shares its line with something else"));
     }
@@ -40,7 +40,7 @@ fn lines_of(source: &str, index: usize, pointer: &str) -> Told<(Range<usize>, us
 }
 
 /// Indents the lines for another column.
-fn shifted(text: &str, from: usize, to: usize) -> Told<String> {
+fn shifted(text: &str, from: usize, to: usize) -> EditResult<String> {
     if from == to {
         return Ok(text.to_owned());
     }
@@ -52,7 +52,7 @@ fn shifted(text: &str, from: usize, to: usize) -> Told<String> {
             continue;
         }
         moved += &more;
-        moved += line.strip_prefix(&less).ok_or("its lines cannot be moved to the other column")?;
+        moved += line.strip_prefix(&less).ok_or("its lines cannot be re-indented")?;
     }
     Ok(moved)
 }

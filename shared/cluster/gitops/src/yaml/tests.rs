@@ -75,7 +75,7 @@ fn differing(from: &str, to: &str) -> (Vec<String>, Vec<String>) {
 }
 
 #[test]
-fn a_scalar_changes_in_its_own_notation_and_its_comment_stays() {
+fn keeps_scalar_style_and_comment() {
     let made = edited(MANIFEST, 1, "/spec/replicas", &json!(5));
     assert_eq!(
         differing(MANIFEST, &made),
@@ -90,7 +90,7 @@ fn a_scalar_changes_in_its_own_notation_and_its_comment_stays() {
 }
 
 #[test]
-fn what_is_missing_is_inserted_in_lines_of_its_own() {
+fn inserts_missing_fields() {
     let made = edited(MANIFEST, 1, "/spec/template/spec/containers/1/resources/requests/memory", &json!("1Gi"));
     assert_eq!(differing(MANIFEST, &made), (vec![], vec!["            memory: 1Gi".into()]));
     let made = edited(MANIFEST, 1, "/spec/template/spec/containers/0/resources/limits/memory", &json!("1Gi"));
@@ -113,7 +113,7 @@ fn what_is_missing_is_inserted_in_lines_of_its_own() {
 }
 
 #[test]
-fn what_was_inserted_can_be_removed_again() {
+fn removes_inserted_fields() {
     for pointer in [
         "/spec/template/spec/containers/1/resources/requests/memory",
         "/spec/template/spec/containers/0/resources/limits/memory",
@@ -125,15 +125,15 @@ fn what_was_inserted_can_be_removed_again() {
 }
 
 #[test]
-fn what_cannot_be_edited_alone_is_refused() {
+fn rejects_unsafe_edits() {
     for (text, pointer, word) in [
         ("a: &x 1\nb: *x\n", "/a", "anchor"),
-        ("a: &x 1\nb: *x\n", "/b", "no scalar"),
+        ("a: &x 1\nb: *x\n", "/b", "not a scalar"),
         ("base: &b {x: 1}\na:\n  <<: *b\n", "/a/x", "merge key"),
         ("a: !!str 1\n", "/a", "tag"),
         ("a: \"{{ .Values.replicas }}\"\n", "/a", "template"),
         ("a: one\n  two\n", "/a", "several lines"),
-        ("a:\nb: 1\n", "/a", "nothing is written"),
+        ("a:\nb: 1\n", "/a", "has no value"),
         ("a: [1]\n", "/a/7", "no such item"),
         ("a: 1\n", "/a/b", "scalar"),
     ] {
@@ -147,7 +147,7 @@ fn what_cannot_be_edited_alone_is_refused() {
 }
 
 #[test]
-fn an_entry_is_taken_over_with_its_comments() {
+fn splice_keeps_comments() {
     let old = "kind: D\nspec:\n  template:\n    # first\n    a: 1\n    b: |\n      x\n  z: 1\n";
     let new = "spec:\n    z: 2\n    template:\n        a: 2\nkind: D\n";
     let made = splice(new, 0, "/spec/template", old, 0).unwrap();
@@ -157,7 +157,7 @@ fn an_entry_is_taken_over_with_its_comments() {
 }
 
 #[test]
-fn a_list_gets_one_more_item() {
+fn appends_list_item() {
     assert_eq!(
         append("resources:\n- a.yaml # x\n\nnamespace: s\n", "resources", "b.yaml").unwrap(),
         "resources:\n- a.yaml # x\n- b.yaml\n\nnamespace: s\n"
@@ -168,7 +168,7 @@ fn a_list_gets_one_more_item() {
 }
 
 #[test]
-fn what_is_written_anew_reads_as_it_was_meant() {
+fn emitted_yaml_round_trips() {
     let object =
         json!({"a": {"b": [{"c": 1, "d": [{"e": "x"}, {"e": "no"}]}, {}], "f": {}}, "g": "1e3", "h": "a: b", "i": null, "j": "2020-01-01"});
     assert_eq!(read(&emit(&object), 0), object);
@@ -220,7 +220,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_makes_it_panic(text in "[a-c:{}&*!|>\\[\\]\"'#\n \\-~,<]{0,60}", pointer in "(/[a-c0-1]){1,3}") {
+    fn arbitrary_text_never_panics(text in "[a-c:{}&*!|>\\[\\]\"'#\n \\-~,<]{0,60}", pointer in "(/[a-c0-1]){1,3}") {
         if let Ok(made) = set(&text, 0, &pointer, &json!("x")) {
             prop_assert!(made.len() + 1 >= text.len().saturating_sub(60));
         }

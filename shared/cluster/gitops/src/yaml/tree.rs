@@ -1,6 +1,6 @@
 //! Parses YAML into a tree that keeps the position of each node.
 
-use super::Told;
+use super::EditResult;
 use granit_parser::{Event, Options, Parser, ScalarStyle, StructureStyle};
 
 /// Maximum nesting. Manifests need less.
@@ -38,7 +38,7 @@ pub(crate) struct Node {
     /// True if it is written with brackets.
     pub is_flow: bool,
     /// True if it has a tag or an anchor, so that other nodes may refer to it.
-    pub is_marked: bool,
+    pub has_anchor_or_tag: bool,
 }
 
 impl Node {
@@ -85,27 +85,27 @@ impl Node {
 }
 
 /// A collection that is being parsed.
-struct Open {
+struct OpenCollection {
     node: Node,
     key: Option<Node>,
 }
 
 /// Parses all documents of a text.
-pub(crate) fn parse(source: &str) -> Told<Vec<Document>> {
+pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
     let mut options = Options::default();
     options.flow_nesting_limit = NESTING_MAX;
     options.block_nesting_limit = NESTING_MAX;
     options.emit_comments = false;
-    let (mut documents, mut open, mut nodes) = (Vec::new(), Vec::<Open>::new(), 0_usize);
+    let (mut documents, mut open, mut nodes) = (Vec::new(), Vec::<OpenCollection>::new(), 0_usize);
     for event in Parser::new_from_str_with_options(source, options) {
         let (event, span) = event.map_err(|e| e.to_string())?;
-        let range = span.byte_range().ok_or("the parser lost its place")?;
+        let range = span.byte_range().ok_or("the parser reported no position")?;
         nodes += 1;
         if nodes > NODES_MAX {
-            return Err(format!("it has more than {NODES_MAX} parts"));
+            return Err(format!("it has more than {NODES_MAX} nodes"));
         }
-        let node = |kind, is_flow, is_marked| Node { kind, start: range.start, end: range.end, is_flow, is_marked };
-        let begun = |kind, style, anchor: usize, tagged: bool| Open {
+        let node = |kind, is_flow, has_anchor_or_tag| Node { kind, start: range.start, end: range.end, is_flow, has_anchor_or_tag };
+        let begun = |kind, style, anchor: usize, tagged: bool| OpenCollection {
             node: node(kind, style == StructureStyle::Flow, anchor != 0 || tagged),
             key: None,
         };
@@ -120,7 +120,7 @@ pub(crate) fn parse(source: &str) -> Told<Vec<Document>> {
             }
             Event::Alias(_) => put(&mut documents, &mut open, node(Kind::Alias, false, true))?,
             Event::SequenceEnd | Event::MappingEnd => {
-                let mut done = open.pop().ok_or("a collection ends that did not begin")?.node;
+                let mut done = open.pop().ok_or("unexpected end of a collection")?.node;
                 done.end = range.end;
                 put(&mut documents, &mut open, done)?;
             }
@@ -130,9 +130,9 @@ pub(crate) fn parse(source: &str) -> Told<Vec<Document>> {
     Ok(documents)
 }
 
-fn put(documents: &mut [Document], open: &mut [Open], node: Node) -> Told<()> {
+fn put(documents: &mut [Document], open: &mut [OpenCollection], node: Node) -> EditResult<()> {
     let Some(parent) = open.last_mut() else {
-        let document = documents.last_mut().ok_or("something stands before the first document")?;
+        let document = documents.last_mut().ok_or("unexpected content before the first document")?;
         document.root = Some(node);
         return Ok(());
     };
@@ -140,12 +140,12 @@ fn put(documents: &mut [Document], open: &mut [Open], node: Node) -> Told<()> {
         (Kind::List(items), _) => items.push(node),
         (Kind::Map(entries), Some(key)) => {
             if entries.iter().any(|(other, _)| other.text().is_some() && other.text() == key.text()) {
-                return Err(format!("the key `{}` stands there twice", key.text().unwrap_or_default()));
+                return Err(format!("duplicate key `{}`", key.text().unwrap_or_default()));
             }
             entries.push((key, node));
         }
         (Kind::Map(_), None) => parent.key = Some(node),
-        _ => return Err("a scalar holds something".to_owned()),
+        _ => return Err("a scalar cannot contain other nodes".to_owned()),
     }
     Ok(())
 }

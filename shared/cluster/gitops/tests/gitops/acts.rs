@@ -7,7 +7,7 @@ use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_executor_conformance::claimed;
 
-async fn done(repository: &Repository, entry: &str, token: u64, work: &Work) -> Receipt {
+async fn apply(repository: &Repository, entry: &str, token: u64, work: &Work) -> Receipt {
     let executor = repository.executor();
     let before = executor.prepare(work).await.unwrap();
     executor.execute(&claimed(entry, work, token), &before, NOW).await.unwrap()
@@ -25,10 +25,10 @@ async fn refused(repository: &Repository, work: &Work) -> String {
 }
 
 #[tokio::test]
-async fn a_commit_says_who_and_why_and_changes_one_line() {
+async fn commit_has_trailers_and_changes_one_line() {
     let repository = Repository::new();
     let head = repository.head();
-    let receipt = done(&repository, "act-1", 7, &scale(5)).await;
+    let receipt = apply(&repository, "act-1", 7, &scale(5)).await;
     assert_eq!(repository.show(CART).unwrap(), cart(2, 5), "comments and all");
     assert_eq!(
         (receipt.resource_version_before.as_str(), receipt.resource_version_after.as_str()),
@@ -48,43 +48,43 @@ async fn a_commit_says_who_and_why_and_changes_one_line() {
             "Picket-Fencing-Token: ns:east/shop 7"
         ]
     );
-    let told = repository.ask(&["log", "-1", "--format=%an <%ae> %ct %P", "main"]);
+    let told = repository.git_bare(&["log", "-1", "--format=%an <%ae> %ct %P", "main"]);
     assert_eq!(told, format!("picket <picket@localhost> 1700000000 {head}"));
     assert_eq!(repository.executor().prepare(&work(Remediation::RolloutRestart)).await.unwrap().token.map(|t| t.0), Some(7));
 }
 
 #[tokio::test]
-async fn an_undo_gives_every_byte_back_and_leaves_others_changes_alone() {
+async fn undo_restores_bytes_and_keeps_other_changes() {
     let limit = work(Remediation::SetMemoryLimit { container: "proxy".into(), limit_bytes: 1 << 30 });
     let repository = Repository::new();
-    let receipt = done(&repository, "act-1", 7, &limit).await;
-    done(&repository, "act-2", 8, &undo(&limit, &receipt)).await;
+    let receipt = apply(&repository, "act-1", 7, &limit).await;
+    apply(&repository, "act-2", 8, &undo(&limit, &receipt)).await;
     assert_eq!(repository.show(CART).unwrap(), cart(2, 3));
     assert!(repository.message("main").contains(&format!("Picket-Undoes: {}", receipt.resource_version_after)));
     // Another person changed a different field of the same file.
     let repository = Repository::new();
-    let receipt = done(&repository, "act-1", 7, &limit).await;
+    let receipt = apply(&repository, "act-1", 7, &limit).await;
     let theirs = repository.show(CART).unwrap().replace("replicas: 3", "replicas: 4");
     repository.commit("by hand", &[(CART, &theirs)]);
-    done(&repository, "act-2", 8, &undo(&limit, &receipt)).await;
+    apply(&repository, "act-2", 8, &undo(&limit, &receipt)).await;
     assert_eq!(repository.show(CART).unwrap(), cart(2, 4));
 }
 
 #[tokio::test]
-async fn an_undo_of_a_rollback_brings_the_template_back_around_others_changes() {
+async fn undo_of_rollback_keeps_other_changes() {
     let (repository, rollback) = (Repository::new(), work(Remediation::Rollback { to_revision: 1 }));
-    let receipt = done(&repository, "act-1", 7, &rollback).await;
+    let receipt = apply(&repository, "act-1", 7, &rollback).await;
     assert_eq!(repository.show(CART).unwrap(), cart(1, 3));
     repository.commit("by hand", &[(CART, &cart(1, 4))]);
-    done(&repository, "act-2", 8, &undo(&rollback, &receipt)).await;
+    apply(&repository, "act-2", 8, &undo(&rollback, &receipt)).await;
     assert_eq!(repository.show(CART).unwrap(), cart(2, 4));
 }
 
 #[tokio::test]
-async fn an_undo_needs_the_acts_commit_and_no_other_act_after_it() {
+async fn undo_requires_latest_action_commit() {
     let repository = Repository::new();
-    let receipt = done(&repository, "act-1", 7, &scale(5)).await;
-    done(&repository, "act-2", 8, &scale(7)).await;
+    let receipt = apply(&repository, "act-1", 7, &scale(5)).await;
+    apply(&repository, "act-2", 8, &scale(7)).await;
     repository.commit("by hand", &[(CART, &cart(2, 5))]);
     assert!(refused(&repository, &undo(&scale(5), &receipt)).await.contains("another act"));
     let mut strange = receipt.clone();
@@ -96,9 +96,9 @@ async fn an_undo_needs_the_acts_commit_and_no_other_act_after_it() {
 }
 
 #[tokio::test]
-async fn a_quarantine_is_listed_where_the_manifest_is() {
+async fn quarantine_is_added_to_kustomization() {
     let (repository, quarantine) = (Repository::new(), work(Remediation::Quarantine));
-    let receipt = done(&repository, "act-1", 7, &quarantine).await;
+    let receipt = apply(&repository, "act-1", 7, &quarantine).await;
     let policy = repository.show("clusters/east/shop/picket-quarantine-cart.yaml").unwrap();
     assert!(policy.starts_with("apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata:\n"), "{policy}");
     assert!(policy.contains("    matchLabels:\n      app: cart\n") && policy.contains("port: 53"), "{policy}");
@@ -107,20 +107,20 @@ async fn a_quarantine_is_listed_where_the_manifest_is() {
         repository.show(kustomization).unwrap(),
         "# what is delivered\nresources:\n- cart.yaml\n- volume.yaml\n- picket-quarantine-cart.yaml\n"
     );
-    done(&repository, "act-2", 8, &undo(&quarantine, &receipt)).await;
+    apply(&repository, "act-2", 8, &undo(&quarantine, &receipt)).await;
     assert!(repository.show("clusters/east/shop/picket-quarantine-cart.yaml").unwrap().contains("picket.dev/quarantine: lifted"));
-    done(&repository, "act-3", 9, &quarantine).await;
+    apply(&repository, "act-3", 9, &quarantine).await;
     assert_eq!(repository.show("clusters/east/shop/picket-quarantine-cart.yaml").unwrap(), policy);
     assert_eq!(repository.show(kustomization).unwrap().matches("quarantine").count(), 1);
-    assert_eq!(repository.ask(&["diff", "--stat", "main~3..main", "--", CART]), "", "the manifest is not touched");
+    assert_eq!(repository.git_bare(&["diff", "--stat", "main~3..main", "--", CART]), "", "the manifest is not touched");
 }
 
 #[tokio::test]
-async fn what_cannot_be_done_in_git_is_refused_with_its_reason() {
+async fn rejects_unsupported_changes_with_reason() {
     let folder = |file: &str| format!("clusters/east/shop/{file}");
     let cases: Vec<(&str, String, String, Work)> = vec![
         ("no manifest below", folder("x.yaml"), String::new(), work_on("pay", Remediation::RolloutRestart)),
-        ("2 manifests are of it", folder("twin.yaml"), cart(2, 3), scale(5)),
+        ("2 manifests define it", folder("twin.yaml"), cart(2, 3), scale(5)),
         (
             "sets the replicas",
             folder("over/kustomization.yaml"),
@@ -158,7 +158,7 @@ async fn what_cannot_be_done_in_git_is_refused_with_its_reason() {
             scale(5),
         ),
         (
-            "it is so already",
+            "already in the desired state",
             folder("x.yaml"),
             String::new(),
             work(Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 512 << 20 }),
@@ -171,19 +171,19 @@ async fn what_cannot_be_done_in_git_is_refused_with_its_reason() {
             work(Remediation::SetMemoryLimit { container: "nobody".into(), limit_bytes: 1 << 30 }),
         ),
         (
-            "asks for \"10Gi\" already",
+            "already requests \"10Gi\"",
             folder("x.yaml"),
             String::new(),
             work(Remediation::ExpandVolume { claim: "data-cart".into(), size_bytes: 5 << 30 }),
         ),
-        ("asked of the cluster", folder("x.yaml"), String::new(), work(Remediation::RenewCertificate { secret: "cart-tls".into() })),
+        ("only through the cluster's API", folder("x.yaml"), String::new(), work(Remediation::RenewCertificate { secret: "cart-tls".into() })),
         (
             "not picket's",
             folder("picket-quarantine-cart.yaml"),
             "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {podSelector: {}}\n".into(),
             work(Remediation::Quarantine),
         ),
-        ("no name of Kubernetes", folder("x.yaml"), String::new(), work_on("--all\ncart", Remediation::RolloutRestart)),
+        ("not a valid Kubernetes name", folder("x.yaml"), String::new(), work_on("--all\ncart", Remediation::RolloutRestart)),
     ];
     for (words, path, text, work) in cases {
         let repository = Repository::new();
@@ -201,9 +201,9 @@ async fn a_rollback_needs_a_history() {
     repository.commit("moved", &[("clusters/east/shop/pay.yaml", &cart(1, 3).replace("name: cart", "name: pay"))]);
     let why = refused(&repository, &work_on("pay", Remediation::Rollback { to_revision: 1 })).await;
     assert!(why.contains("no other pod template"), "{why}");
-    done(&repository, "act-1", 7, &work(Remediation::Rollback { to_revision: 1 })).await;
+    apply(&repository, "act-1", 7, &work(Remediation::Rollback { to_revision: 1 })).await;
     let why = refused(&repository, &work(Remediation::Rollback { to_revision: 1 })).await;
-    assert!(why.contains("rolled back already"), "not forth again: {why}");
+    assert!(why.contains("rolled back already"), "must not roll forward: {why}");
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 #[tokio::test]
-async fn of_two_that_push_at_once_exactly_one_wins() {
+async fn exactly_one_concurrent_push_wins() {
     for _ in 0..5 {
         let repository = Repository::new();
         let executors = [repository.executor_with(&repository.settings(), "a"), repository.executor_with(&repository.settings(), "b")];
@@ -35,7 +35,7 @@ async fn of_two_that_push_at_once_exactly_one_wins() {
 }
 
 #[tokio::test]
-async fn whenever_it_dies_there_is_one_effect_or_none_and_the_proof_says_which() {
+async fn proof_is_correct_after_crash_at_any_point() {
     let (mut landed, mut lost) = (0, 0);
     for step in 0..24_u64 {
         let repository = Repository::new();
@@ -61,16 +61,16 @@ async fn whenever_it_dies_there_is_one_effect_or_none_and_the_proof_says_which()
             }
             Proof::Neither(why) => panic!("{why}"),
         }
-        let stands = (repository.show(CART), repository.commits(&[CART]));
+        let state = (repository.show(CART), repository.commits(&[CART]));
         drop(repository.executor().execute(&claim, &before, NOW).await);
-        assert_eq!((repository.show(CART), repository.commits(&[CART])), stands, "nothing lands after the proof, and nothing twice");
+        assert_eq!((repository.show(CART), repository.commits(&[CART])), state, "nothing lands after the proof, and nothing twice");
         assert_eq!(repository.executor().prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap(), proof);
     }
     assert!(lost > 0 && landed + lost == 24, "{landed} landed, {lost} did not");
 }
 
 #[tokio::test]
-async fn a_fresh_copy_carries_out_what_another_had_read() {
+async fn executes_from_fresh_mirror() {
     let repository = Repository::new();
     let before = repository.executor().prepare(&scale(5)).await.unwrap();
     let elsewhere = repository.executor_with(&repository.settings(), "elsewhere");
@@ -100,25 +100,25 @@ async fn a_rewritten_history_proves_nothing() {
     assert!(matches!(&proof, Proof::Neither(why) if why.contains("rewritten")), "{proof:?}");
     let late = executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
-    repository.ask(&["update-ref", "-d", "refs/heads/main"]);
+    repository.git_bare(&["update-ref", "-d", "refs/heads/main"]);
     let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
     assert!(matches!(&proof, Proof::Neither(why) if why.contains("does not exist")), "{proof:?}");
 }
 
 #[tokio::test]
-async fn a_forged_stamp_is_no_effect_and_a_forged_fence_no_fence() {
+async fn ignores_forged_stamp_and_fence() {
     let repository = Repository::new();
     let executor = repository.executor();
     let before = executor.prepare(&scale(5)).await.unwrap();
     let forged = "picket: scale\n\nPicket-Action-Id: act-1\nPicket-Act: scale\nPicket-Fencing-Token: ns:east/shop 99\n";
     repository.commit(forged, &[(CART, &cart(2, 5))]);
     let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
-    assert!(matches!(&proof, Proof::Neither(why) if why.contains("bears the entry")), "{proof:?}");
+    assert!(matches!(&proof, Proof::Neither(why) if why.contains("has the entry's id")), "{proof:?}");
     assert_eq!(executor.prepare(&work(Remediation::RolloutRestart)).await.unwrap().token, None);
 }
 
 #[tokio::test]
-async fn fences_stand_per_namespace_and_survive_a_restart() {
+async fn fences_are_per_namespace_and_persistent() {
     let repository = Repository::new();
     let mut settings = repository.settings();
     settings.entries[0].namespaces.push("pay".into());
@@ -134,14 +134,14 @@ async fn fences_stand_per_namespace_and_survive_a_restart() {
     drop(executor);
     let executor = repository.executor_with(&settings, "another");
     executor.fence_all(FencingToken(9)).await.unwrap();
-    assert_eq!(repository.head(), fenced, "what stands is not raised again");
-    assert_eq!(repository.ask(&["diff", "--stat", "main~1", "main"]), "", "a fence changes no file");
+    assert_eq!(repository.head(), fenced, "an existing fence is not raised again");
+    assert_eq!(repository.git_bare(&["diff", "--stat", "main~1", "main"]), "", "a fence changes no file");
     executor.fence(&scale(5), FencingToken(12)).await.unwrap();
     assert_eq!(executor.prepare(&scale(5)).await.unwrap().token, Some(FencingToken(12)));
 }
 
 #[tokio::test]
-async fn a_branch_that_the_server_protects_refuses_and_says_why() {
+async fn protected_branch_refuses_with_reason() {
     let repository = Repository::new();
     let before = repository.executor().prepare(&scale(5)).await.unwrap();
     let hook = repository.bare().join("hooks/pre-receive");
@@ -159,7 +159,7 @@ async fn a_branch_that_the_server_protects_refuses_and_says_why() {
 }
 
 #[tokio::test]
-async fn a_server_that_hangs_is_a_timeout_and_the_proof_finds_what_landed() {
+async fn proof_finds_push_that_timed_out() {
     let repository = Repository::new();
     let before = repository.executor().prepare(&scale(5)).await.unwrap();
     let hook = repository.bare().join("hooks/post-receive");
@@ -177,7 +177,7 @@ async fn a_server_that_hangs_is_a_timeout_and_the_proof_finds_what_landed() {
 }
 
 #[tokio::test]
-async fn a_killed_gits_lock_does_not_stand_in_the_way() {
+async fn removes_stale_git_lock() {
     let repository = Repository::new();
     repository.executor().prepare(&scale(5)).await.unwrap();
     let mut copies = std::fs::read_dir(repository.path().join("state")).unwrap().map(|entry| entry.unwrap().path());
@@ -188,21 +188,21 @@ async fn a_killed_gits_lock_does_not_stand_in_the_way() {
 }
 
 #[tokio::test]
-async fn one_process_has_the_folder_and_bad_settings_open_nothing() {
+async fn open_rejects_locked_directory_and_bad_settings() {
     let repository = Repository::new();
     let _held = repository.executor();
     let good = repository.settings();
     let open = |settings: &picket_gitops::GitOpsSettings| {
         picket_gitops::GitOpsExecutor::open(settings, &"east".into(), &repository.path().join("state"), Arc::new(|| NOW))
     };
-    assert!(matches!(open(&good), Err(GitOpsError::Taken(_))));
+    assert!(matches!(open(&good), Err(GitOpsError::Locked(_))));
     let mut settings = repository.settings();
     settings.entries[0].branch = "..".into();
     assert!(matches!(open(&settings), Err(GitOpsError::Settings(problem)) if problem.key == "entries[0].branch"));
 }
 
 #[tokio::test]
-async fn signatures_decide_whose_trailers_count_where_that_is_asked_for() {
+async fn ignores_unsigned_trailers_if_signers_are_configured() {
     let repository = Repository::new();
     let key = repository.path().join("picket.key");
     let made =
@@ -217,7 +217,7 @@ async fn signatures_decide_whose_trailers_count_where_that_is_asked_for() {
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale(5)).await.unwrap();
     let receipt = executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-    assert!(repository.ask(&["cat-file", "commit", "main"]).contains("BEGIN SSH SIGNATURE"));
+    assert!(repository.git_bare(&["cat-file", "commit", "main"]).contains("BEGIN SSH SIGNATURE"));
     let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
     assert_eq!(proof, Proof::Effect(receipt));
     drop(executor);

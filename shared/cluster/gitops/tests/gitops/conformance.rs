@@ -36,7 +36,7 @@ impl Sink for Branch {
         work(self.remediation.clone())
     }
 
-    async fn stands(&self) -> Value {
+    async fn state(&self) -> Value {
         // A lifted policy has no effect.
         json!(self.repository.show(self.file()).filter(|text| !text.contains("picket.dev/quarantine: lifted")))
     }
@@ -45,15 +45,15 @@ impl Sink for Branch {
         self.repository.commits(&[self.file()])
     }
 
-    async fn somebody_else_changes_it(&self) {
-        let stands = self.repository.show(self.file());
+    async fn change_externally(&self) {
+        let state = self.repository.show(self.file());
         let (file, text) = match self.remediation {
             Remediation::ExpandVolume { .. } => {
-                (VOLUME, stands.unwrap().replace("storage: 10Gi", "storage: 15Gi").replace("storage: 20Gi", "storage: 30Gi"))
+                (VOLUME, state.unwrap().replace("storage: 10Gi", "storage: 15Gi").replace("storage: 20Gi", "storage: 30Gi"))
             }
             Remediation::Quarantine => (
                 POLICY,
-                stands
+                state
                     .unwrap_or("kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {}\n".into())
                     .replace("Egress", "Ingress"),
             ),

@@ -43,15 +43,15 @@ fn show(object: &Object, value: Value) {
 }
 
 #[tokio::test]
-async fn argo_cd_is_asked_for_the_merged_commit_and_then_followed() {
+async fn syncs_argo_cd_and_reads_status() {
     let repository = Repository::new();
     let (server, object, settings) = controller(&repository, ControllerKind::ArgoCd).await;
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale(5)).await.unwrap();
     let commit = executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap().resource_version_after;
-    let refreshed = &server.asked("GET", APPLICATION)[0];
+    let refreshed = &server.requests("GET", APPLICATION)[0];
     assert_eq!(refreshed.query, "refresh=normal");
-    let synced = server.asked("POST", &format!("{APPLICATION}/sync"));
+    let synced = server.requests("POST", &format!("{APPLICATION}/sync"));
     assert_eq!(synced.len(), 1);
     assert_eq!((&synced[0].body["revision"], &synced[0].body["prune"]), (&json!(commit), &json!(false)));
     assert!(server.all().iter().all(|asked| !asked.path.contains("rollback")));
@@ -79,7 +79,7 @@ async fn argo_cd_is_asked_for_the_merged_commit_and_then_followed() {
 }
 
 #[tokio::test]
-async fn trouble_with_a_delivery_is_told_once() {
+async fn reports_delivery_problem_once() {
     let repository = Repository::new();
     let (_server, object, settings) = controller(&repository, ControllerKind::ArgoCd).await;
     let mut watch = repository.executor_with(&settings, "state").deliveries();
@@ -89,15 +89,15 @@ async fn trouble_with_a_delivery_is_told_once() {
             "operationState": {"phase": "Succeeded", "syncResult": {"revision": "c"}},
             "resources": [{"kind": "Deployment", "namespace": "shop", "name": "cart", "status": status}]}})
     };
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for turn in 0..10 {
         show(&object, cart(if turn % 2 == 0 { "OutOfSync" } else { "Synced" }));
-        told.extend(watch.look(picket_core::time::Timestamp(turn * 30_000)).await);
+        reported.extend(watch.poll(picket_core::time::Timestamp(turn * 30_000)).await);
     }
-    assert_eq!(told.len(), 1, "{told:?}");
-    assert!(told[0].contains("Deployment shop/cart is changed in the cluster and written back"), "{told:?}");
+    assert_eq!(reported.len(), 1, "{reported:?}");
+    assert!(reported[0].contains("Deployment shop/cart keeps being changed in the cluster and reverted"), "{reported:?}");
     show(&object, json!({"status": {"operationState": {"phase": "Failed", "message": "no such image"}}}));
-    let mut look = async || watch.look(picket_core::time::Timestamp(400_000)).await;
+    let mut look = async || watch.poll(picket_core::time::Timestamp(400_000)).await;
     assert!(matches!(&look().await[..], [failed] if failed.contains("no such image")));
     assert_eq!(look().await, Vec::<String>::new());
     *object.lock().unwrap() = (503, json!({"error": "away"}));
@@ -105,7 +105,7 @@ async fn trouble_with_a_delivery_is_told_once() {
 }
 
 #[tokio::test]
-async fn argo_cd_that_syncs_itself_is_only_refreshed_and_one_that_fails_undoes_no_merge() {
+async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
     let repository = Repository::new();
     let (server, object, settings) = controller(&repository, ControllerKind::ArgoCd).await;
     show(
@@ -117,10 +117,10 @@ async fn argo_cd_that_syncs_itself_is_only_refreshed_and_one_that_fails_undoes_n
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale(5)).await.unwrap();
     executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-    assert_eq!((server.asked("GET", APPLICATION).len(), server.asked("POST", &format!("{APPLICATION}/sync")).len()), (1, 0));
+    assert_eq!((server.requests("GET", APPLICATION).len(), server.requests("POST", &format!("{APPLICATION}/sync")).len()), (1, 0));
     let argocd = picket_gitops::ArgoCd::new(&settings.entries[0].controller, Duration::from_secs(5)).unwrap();
     let delivery = argocd.delivery().await.unwrap();
-    assert!(delivery.heals_itself);
+    assert!(delivery.self_heals);
     assert_eq!(delivery.out_of_sync, ["Deployment shop/cart"]);
     *object.lock().unwrap() = (500, json!({"error": "away"}));
     let second = picket_core::proposal::Work::Do {
@@ -132,7 +132,7 @@ async fn argo_cd_that_syncs_itself_is_only_refreshed_and_one_that_fails_undoes_n
 }
 
 #[tokio::test]
-async fn flux_is_asked_through_its_objects() {
+async fn syncs_flux_and_reads_status() {
     let repository = Repository::new();
     let (server, object, settings) = controller(&repository, ControllerKind::Flux).await;
     show(&object, json!({"spec": {"sourceRef": {"kind": "GitRepository", "name": "deploy"}}}));
@@ -140,7 +140,7 @@ async fn flux_is_asked_through_its_objects() {
     let before = executor.prepare(&scale(5)).await.unwrap();
     let commit = executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap().resource_version_after;
     for path in [SOURCE, KUSTOMIZATION] {
-        let asked = server.asked("PATCH", path);
+        let asked = server.requests("PATCH", path);
         assert_eq!(asked.len(), 1, "{path}");
         assert_eq!(asked[0].header("content-type"), "application/merge-patch+json");
         let mark = asked[0].body["metadata"]["annotations"]["reconcile.fluxcd.io/requestedAt"].as_str().unwrap().to_owned();
@@ -168,5 +168,5 @@ async fn flux_is_asked_through_its_objects() {
         assert!(is.why.contains(why), "{}", is.why);
     }
     flux.suspend(false).await.unwrap();
-    assert_eq!(server.asked("PATCH", KUSTOMIZATION).last().unwrap().body, json!({"spec": {"suspend": false}}));
+    assert_eq!(server.requests("PATCH", KUSTOMIZATION).last().unwrap().body, json!({"spec": {"suspend": false}}));
 }

@@ -1,13 +1,13 @@
 //! Tests that requests are opened once, and merged only when their checks have succeeded.
 
 use crate::repository::{CART, NOW, Repository, cart, scale, work};
-use crate::server::{Asked, Server};
+use crate::server::{RecordedRequest, Server};
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::claimed;
-use picket_gitops::{ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, Route, Routed, Routes, is_want_of_rights};
+use picket_gitops::{ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, Route, Routed, Routes, is_permission_error};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::process::Command;
@@ -36,7 +36,7 @@ fn head_of(bare: &PathBuf, branch: &str) -> String {
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
-fn github(project: &mut Project, asked: &Asked, bare: &PathBuf) -> (u16, Value) {
+fn github(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u16, Value) {
     assert_eq!(asked.header("authorization"), "Bearer t0ken");
     assert_eq!(asked.header("accept"), "application/vnd.github+json");
     assert_eq!(asked.header("x-github-api-version"), "2022-11-28");
@@ -67,7 +67,7 @@ fn github(project: &mut Project, asked: &Asked, bare: &PathBuf) -> (u16, Value) 
     (200, json!({"state": "pending", "total_count": 0, "statuses": []}))
 }
 
-fn gitlab(project: &mut Project, asked: &Asked, bare: &PathBuf) -> (u16, Value) {
+fn gitlab(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u16, Value) {
     assert_eq!(asked.header("private-token"), "t0ken");
     let requests = "/api/v4/projects/team%2Fdeploy/merge_requests";
     if asked.is("GET", requests) {
@@ -153,7 +153,7 @@ impl Forge {
 const FORGES: [ForgeKind; 2] = [ForgeKind::GitHub, ForgeKind::GitLab];
 
 #[tokio::test]
-async fn a_request_is_opened_once_and_merged_when_its_checks_are_green() {
+async fn opens_request_once_and_merges_after_checks() {
     for kind in FORGES {
         let forge = Forge::new(kind).await;
         forge.pending(&scale(5), "begun").await;
@@ -163,7 +163,7 @@ async fn a_request_is_opened_once_and_merged_when_its_checks_are_green() {
         let request = forge.project.lock().unwrap().requests[0].to_string();
         assert!(request.contains("scale east/shop/cart from 3 to 5 replicas") && request.contains(&scale(5).digest().0), "{request}");
         let branch = forge.branch(&scale(5));
-        let requested = forge.repository.ask(&["rev-parse", &branch]);
+        let requested = forge.repository.git_bare(&["rev-parse", &branch]);
         forge.green();
         // A change of another file does not invalidate the request.
         forge.repository.commit("by hand", &[("README.md", "two carts\n")]);
@@ -171,7 +171,7 @@ async fn a_request_is_opened_once_and_merged_when_its_checks_are_green() {
         let before = forge.executor().prepare(&scale(5)).await.unwrap();
         assert_eq!(before.resource_version, head);
         let receipt = forge.executor().execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-        assert_eq!(forge.repository.ask(&["log", "-1", "--format=%P", "main"]), format!("{head} {requested}"), "a merge of the request");
+        assert_eq!(forge.repository.git_bare(&["log", "-1", "--format=%P", "main"]), format!("{head} {requested}"), "a merge of the request");
         assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 5));
         assert_eq!(forge.repository.show("README.md").unwrap(), "two carts\n");
         let proof = forge.executor().prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
@@ -181,31 +181,31 @@ async fn a_request_is_opened_once_and_merged_when_its_checks_are_green() {
 }
 
 #[tokio::test]
-async fn red_checks_and_a_persons_no_are_refusals() {
+async fn refuses_failed_checks_and_closed_request() {
     for kind in FORGES {
         let forge = Forge::new(kind).await;
         forge.checks(json!({"name": "ci", "status": "completed", "conclusion": "failure"}), "failed");
         let answer = forge.executor().prepare(&scale(5)).await;
-        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("are red")), "{answer:?}");
+        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("have failed")), "{answer:?}");
         forge.green();
         forge.project.lock().unwrap().requests[0]["state"] = "closed".into();
         let answer = forge.executor().prepare(&scale(5)).await;
-        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("somebody closed")), "{answer:?}");
+        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("was closed without merging")), "{answer:?}");
         assert_eq!(forge.opened(), 1);
         assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 3));
     }
 }
 
 #[tokio::test]
-async fn a_request_whose_file_has_changed_is_made_anew() {
+async fn rebuilds_request_after_file_change() {
     let forge = Forge::new(ForgeKind::GitHub).await;
     forge.pending(&scale(5), "begun").await;
-    let first = forge.repository.ask(&["rev-parse", &forge.branch(&scale(5))]);
+    let first = forge.repository.git_bare(&["rev-parse", &forge.branch(&scale(5))]);
     forge.repository.commit("v3", &[(CART, &cart(3, 3))]);
     forge.pending(&scale(5), "begun").await;
-    let second = forge.repository.ask(&["rev-parse", &forge.branch(&scale(5))]);
+    let second = forge.repository.git_bare(&["rev-parse", &forge.branch(&scale(5))]);
     assert_ne!(first, second);
-    assert_eq!(forge.repository.ask(&["show", &format!("{second}:{CART}")]), cart(3, 5).trim_end());
+    assert_eq!(forge.repository.git_bare(&["show", &format!("{second}:{CART}")]), cart(3, 5).trim_end());
     assert_eq!(forge.opened(), 1, "the request follows its branch");
     // Commits that others add to the request's branch must not be merged.
     forge.green();
@@ -223,7 +223,7 @@ async fn a_request_whose_file_has_changed_is_made_anew() {
 }
 
 #[tokio::test]
-async fn the_same_act_another_time_is_another_request() {
+async fn repeated_action_opens_new_request() {
     let forge = Forge::new(ForgeKind::GitHub).await;
     forge.green();
     for (entry, token) in [("act-1", 7), ("act-2", 8)] {
@@ -240,7 +240,7 @@ async fn the_same_act_another_time_is_another_request() {
 }
 
 #[tokio::test]
-async fn a_restarts_time_is_that_of_its_request() {
+async fn restart_uses_time_of_request() {
     let (forge, restart) = (Forge::new(ForgeKind::GitHub).await, work(Remediation::RolloutRestart));
     forge.green();
     let before = forge.executor().prepare(&restart).await.unwrap();
@@ -252,7 +252,7 @@ async fn a_restarts_time_is_that_of_its_request() {
 }
 
 #[tokio::test]
-async fn a_work_that_is_given_up_closes_its_request() {
+async fn abandon_closes_request() {
     for kind in FORGES {
         let forge = Forge::new(kind).await;
         forge.executor().abandon(&scale(5)).await.unwrap();
@@ -260,17 +260,17 @@ async fn a_work_that_is_given_up_closes_its_request() {
         let mut settings = forge.settings();
         settings.entries[0].route = Route::Git;
         let (direct, routes) = (forge.repository.executor_with(&settings, "direct"), Routes::of(&settings, &"east".into()));
-        let routed = Routed::new(direct, forge.executor(), routes, is_want_of_rights);
+        let routed = Routed::new(direct, forge.executor(), routes, is_permission_error);
         for _ in 0..2 {
             routed.abandon(&scale(5)).await.unwrap();
         }
         assert_eq!(forge.project.lock().unwrap().requests[0]["state"], "closed");
-        assert_eq!(forge.repository.ask(&["branch", "--list", "picket/*"]), "");
+        assert_eq!(forge.repository.git_bare(&["branch", "--list", "picket/*"]), "");
     }
 }
 
 #[tokio::test]
-async fn a_forge_that_fails_is_told_apart() {
+async fn maps_forge_errors() {
     let forge = Forge::new(ForgeKind::GitHub).await;
     let answer = async |status: u16| {
         forge.project.lock().unwrap().broken = Some(status);
@@ -285,6 +285,6 @@ async fn a_forge_that_fails_is_told_apart() {
     let token = forge.repository.path().join("token");
     std::fs::write(&token, "").unwrap();
     let error = answer(200).await;
-    assert!(matches!(&error, PortError::Refused { why, .. } if why.contains("holds no token")), "{error:?}");
+    assert!(matches!(&error, PortError::Refused { why, .. } if why.contains("contains no token")), "{error:?}");
     assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 3));
 }

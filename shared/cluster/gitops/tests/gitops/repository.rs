@@ -136,7 +136,7 @@ impl Repository {
     }
 
     /// Runs git in the bare repository.
-    pub fn ask(&self, args: &[&str]) -> String {
+    pub fn git_bare(&self, args: &[&str]) -> String {
         self.git(&self.bare(), args)
     }
 
@@ -163,7 +163,7 @@ impl Repository {
     }
 
     pub fn head(&self) -> String {
-        self.ask(&["rev-parse", "main"])
+        self.git_bare(&["rev-parse", "main"])
     }
 
     /// Returns a file on the branch.
@@ -173,11 +173,11 @@ impl Repository {
     }
 
     pub fn message(&self, commit: &str) -> String {
-        self.ask(&["log", "-1", "--format=%B", commit])
+        self.git_bare(&["log", "-1", "--format=%B", commit])
     }
 
     pub fn commits(&self, path: &[&str]) -> u64 {
-        self.ask(&[&["rev-list", "--count", "--first-parent", "main", "--"], path].concat()).parse().unwrap()
+        self.git_bare(&[&["rev-list", "--count", "--first-parent", "main", "--"], path].concat()).parse().unwrap()
     }
 
     pub fn settings(&self) -> GitOpsSettings {

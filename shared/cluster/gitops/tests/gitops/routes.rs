@@ -10,7 +10,7 @@ use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use picket_executor_conformance::claimed;
-use picket_gitops::{GitOpsExecutor, Route, Routed, Routes, is_want_of_rights};
+use picket_gitops::{GitOpsExecutor, Route, Routed, Routes, is_permission_error};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 
@@ -18,12 +18,12 @@ use std::sync::Mutex;
 struct Cluster {
     prepares: PortResult<Value>,
     fences: PortResult<()>,
-    asked: Mutex<Vec<&'static str>>,
+    calls: Mutex<Vec<&'static str>>,
 }
 
 impl Cluster {
     fn new(prepares: PortResult<Value>) -> Self {
-        Self { prepares, fences: Ok(()), asked: Mutex::default() }
+        Self { prepares, fences: Ok(()), calls: Mutex::default() }
     }
 
     fn at() -> ObjectRef {
@@ -31,7 +31,7 @@ impl Cluster {
     }
 
     fn note(&self, what: &'static str) {
-        self.asked.lock().unwrap().push(what);
+        self.calls.lock().unwrap().push(what);
     }
 }
 
@@ -67,19 +67,19 @@ fn routed(repository: &Repository, route: Route, cluster: Cluster) -> Routed<Clu
     let mut settings = repository.settings();
     settings.entries[0].route = route;
     let routes = Routes::of(&settings, &"east".into());
-    Routed::new(cluster, repository.executor_with(&settings, "state"), routes, is_want_of_rights)
+    Routed::new(cluster, repository.executor_with(&settings, "state"), routes, is_permission_error)
 }
 
 fn forbidden() -> PortError {
     PortError::Refused { what: "Deployment shop/cart".into(), why: "the actuator's credentials do not allow `patch`".into() }
 }
 
-fn asked(routed: &Routed<Cluster, GitOpsExecutor>) -> Vec<&'static str> {
-    routed.direct().asked.lock().unwrap().clone()
+fn calls(routed: &Routed<Cluster, GitOpsExecutor>) -> Vec<&'static str> {
+    routed.direct().calls.lock().unwrap().clone()
 }
 
 #[tokio::test]
-async fn where_git_is_the_way_the_cluster_is_not_asked() {
+async fn git_route_bypasses_cluster() {
     let repository = Repository::new();
     let routed = routed(&repository, Route::Git, Cluster::new(Ok(json!({}))));
     let before = routed.prepare(&scale(5)).await.unwrap();
@@ -90,14 +90,14 @@ async fn where_git_is_the_way_the_cluster_is_not_asked() {
     let before = routed.prepare(&undo).await.unwrap();
     routed.execute(&claimed("act-2", &undo, 8), &before, NOW).await.unwrap();
     assert_eq!(repository.show(CART).unwrap(), cart(2, 3));
-    assert_eq!(asked(&routed), [""; 0]);
+    assert_eq!(calls(&routed), [""; 0]);
     routed.fence_all(FencingToken(20)).await.unwrap();
-    assert_eq!(asked(&routed), ["fence_all"]);
-    assert!(repository.message("main").contains("ns:east/shop 20"), "and git's");
+    assert_eq!(calls(&routed), ["fence_all"]);
+    assert!(repository.message("main").contains("ns:east/shop 20"), "git is fenced too");
 }
 
 #[tokio::test]
-async fn directly_where_that_lasts_and_in_git_where_it_would_not() {
+async fn falls_back_to_git_if_forbidden_or_managed() {
     let free = json!({"metadata": {"labels": {"app.kubernetes.io/instance": "shop"}}});
     let managed = json!({"metadata": {"annotations": {"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:shop/cart"}}});
     for (answer, in_git) in [(Ok(free), false), (Ok(managed), true), (Err(forbidden()), true)] {
@@ -110,13 +110,13 @@ async fn directly_where_that_lasts_and_in_git_where_it_would_not() {
         routed.prepare(&undo).await.unwrap();
         routed.fence(&undo, FencingToken(30)).await.unwrap();
         let expected: &[&str] = if in_git { &["prepare"] } else { &["prepare", "execute", "prove", "prepare", "fence"] };
-        assert_eq!(asked(&routed), expected);
+        assert_eq!(calls(&routed), expected);
         assert_eq!(repository.show(CART).unwrap(), cart(2, if in_git { 5 } else { 3 }));
     }
 }
 
 #[tokio::test]
-async fn other_refusals_are_no_reason_to_go_another_way() {
+async fn other_errors_do_not_fall_back() {
     let repository = Repository::new();
     let refusal = PortError::Refused { what: "x".into(), why: "it has 7 replicas, not 3 as when this was proposed".into() };
     for error in [refusal, PortError::Unavailable { what: "x".into(), why: "away".into() }] {
@@ -126,25 +126,25 @@ async fn other_refusals_are_no_reason_to_go_another_way() {
     let routed = routed(&repository, Route::Fallback, Cluster::new(Err(forbidden())));
     let answer = routed.prepare(&work_on("pay", Remediation::RolloutRestart)).await;
     assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("no manifest") && why.contains("not directly")),
+        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("no manifest") && why.contains("direct write is not possible")),
         "{answer:?}"
     );
 }
 
 #[tokio::test]
-async fn a_fence_covers_every_way_that_the_work_may_have_gone() {
+async fn fences_every_possible_route() {
     let repository = Repository::new();
     let mut cluster = Cluster::new(Err(forbidden()));
     cluster.fences = Err(forbidden());
     let routed_there = routed(&repository, Route::Fallback, cluster);
     routed_there.fence(&scale(5), FencingToken(9)).await.unwrap();
-    assert_eq!(asked(&routed_there), ["fence"]);
+    assert_eq!(calls(&routed_there), ["fence"]);
     assert!(repository.message("main").contains("ns:east/shop 9"));
     drop(routed_there);
     let mut cluster = Cluster::new(Ok(json!({})));
     cluster.fences = Err(PortError::Unavailable { what: "the API".into(), why: "away".into() });
     let away = routed(&repository, Route::Fallback, cluster);
-    assert!(away.fence(&scale(5), FencingToken(9)).await.is_err(), "it may have gone there");
+    assert!(away.fence(&scale(5), FencingToken(9)).await.is_err(), "the action may have used the direct route");
     let elsewhere = Work::Do { action: Action { service: ServiceId::new("east", "pay", "pay"), remediation: Remediation::RolloutRestart } };
     assert_eq!(away.prepare(&elsewhere).await.unwrap().object, Cluster::at(), "a namespace that is not named goes directly");
 }

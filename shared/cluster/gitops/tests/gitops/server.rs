@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::sync::{Arc, Mutex};
 
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct RecordedRequest {
     pub method: String,
     /// The path as sent, with escapes.
     pub path: String,
@@ -18,7 +18,7 @@ pub struct Asked {
     pub body: Value,
 }
 
-impl Asked {
+impl RecordedRequest {
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", |value| value.to_str().unwrap())
     }
@@ -30,13 +30,13 @@ impl Asked {
 
 pub struct Server {
     pub url: String,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    asked: Arc<Mutex<Vec<RecordedRequest>>>,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl Server {
     /// Starts a server that answers with a status and JSON.
-    pub async fn start(answer: impl Fn(&Asked) -> (u16, Value) + Send + Sync + 'static) -> Self {
+    pub async fn start(answer: impl Fn(&RecordedRequest) -> (u16, Value) + Send + Sync + 'static) -> Self {
         drop(rustls::crypto::ring::default_provider().install_default());
         let (asked, answer) = (Arc::new(Mutex::new(Vec::new())), Arc::new(answer));
         let log = asked.clone();
@@ -45,7 +45,7 @@ impl Server {
             async move {
                 let (parts, body) = request.into_parts();
                 let body: Bytes = to_bytes(body, 1 << 20).await.unwrap();
-                let asked = Asked {
+                let asked = RecordedRequest {
                     method: parts.method.to_string(),
                     path: parts.uri.path().to_owned(),
                     query: parts.uri.query().unwrap_or_default().to_owned(),
@@ -63,11 +63,11 @@ impl Server {
         Self { url, asked, task }
     }
 
-    pub fn asked(&self, method: &str, path: &str) -> Vec<Asked> {
+    pub fn requests(&self, method: &str, path: &str) -> Vec<RecordedRequest> {
         self.asked.lock().unwrap().iter().filter(|asked| asked.is(method, path)).cloned().collect()
     }
 
-    pub fn all(&self) -> Vec<Asked> {
+    pub fn all(&self) -> Vec<RecordedRequest> {
         self.asked.lock().unwrap().clone()
     }
 }

@@ -80,7 +80,7 @@ fn settings(repository: &Repository, port: u16, folder: &Path) -> GitOpsSettings
 }
 
 #[tokio::test]
-async fn an_act_goes_over_ssh_with_the_configured_keys_alone() {
+async fn ssh_uses_only_configured_keys() {
     let repository = Repository::new();
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

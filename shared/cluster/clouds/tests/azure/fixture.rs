@@ -21,30 +21,30 @@ pub enum Kind {
 
 pub const KINDS: [Kind; 2] = [Kind::AksPool, Kind::Vmss];
 
-pub struct World {
+pub struct Fixture {
     pub arm: Arc<Arm>,
     pub kind: Kind,
     pub clock: TestClock,
     pub secrets: tempfile::TempDir,
-    theirs: AtomicU64,
+    external_changes: AtomicU64,
 }
 
-impl World {
+impl Fixture {
     pub async fn new(kind: Kind) -> Self {
         let secrets = tempfile::tempdir().unwrap();
         std::fs::write(secrets.path().join("token"), "hush\n").unwrap();
-        let world = Self { arm: Arm::start().await, kind, clock: TestClock::at(1_800_000_000), secrets, theirs: AtomicU64::new(0) };
+        let fixture = Self { arm: Arm::start().await, kind, clock: TestClock::at(1_800_000_000), secrets, external_changes: AtomicU64::new(0) };
         let body = match kind {
             Kind::AksPool => {
-                json!({"id": world.path(), "name": "apps", "properties": {"count": 3, "vmSize": "Standard_D4s_v5", "mode": "User",
+                json!({"id": fixture.path(), "name": "apps", "properties": {"count": 3, "vmSize": "Standard_D4s_v5", "mode": "User",
                 "type": "VirtualMachineScaleSets", "enableAutoScaling": false, "provisioningState": "Succeeded",
                 "powerState": {"code": "Running"}, "tags": {"owner": "shop"}}})
             }
-            Kind::Vmss => json!({"id": world.path(), "name": "batch", "location": "westeurope", "tags": {"owner": "shop"},
+            Kind::Vmss => json!({"id": fixture.path(), "name": "batch", "location": "westeurope", "tags": {"owner": "shop"},
                 "sku": {"name": "Standard_D4s_v5", "tier": "Standard", "capacity": 3}, "properties": {"provisioningState": "Succeeded"}}),
         };
-        world.arm.put(&world.path(), body);
-        world
+        fixture.arm.put(&fixture.path(), body);
+        fixture
     }
 
     pub fn path(&self) -> String {
@@ -88,13 +88,13 @@ impl World {
     }
 
     pub fn resize(&self, to: u32) {
-        self.theirs.fetch_add(1, Ordering::SeqCst);
+        self.external_changes.fetch_add(1, Ordering::SeqCst);
         let pointer = if self.kind == Kind::AksPool { "/properties/count" } else { "/sku/capacity" };
         self.arm.change(&self.path(), |resource| *resource.pointer_mut(pointer).unwrap() = json!(to));
     }
 }
 
-impl Sink for World {
+impl Sink for Fixture {
     type Executor = CloudExecutor;
 
     fn executor(&self) -> CloudExecutor {
@@ -105,15 +105,15 @@ impl Sink for World {
         self.work(Remediation::Scale { replicas: 5, from: 3 })
     }
 
-    async fn stands(&self) -> Value {
+    async fn state(&self) -> Value {
         json!(size(&self.arm.read(&self.path())))
     }
 
     async fn changes(&self) -> u64 {
-        self.arm.changes(&self.path()) + self.theirs.load(Ordering::SeqCst)
+        self.arm.changes(&self.path()) + self.external_changes.load(Ordering::SeqCst)
     }
 
-    async fn somebody_else_changes_it(&self) {
+    async fn change_externally(&self) {
         self.resize(4);
     }
 }

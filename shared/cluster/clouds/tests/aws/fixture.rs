@@ -1,6 +1,6 @@
 //! A service or group behind the proxy, with an action to execute.
 
-use crate::front::Front;
+use crate::proxy::Proxy;
 use crate::gate::TestClock;
 use crate::moto::Moto;
 use picket_clouds::{AwsCredentialsFrom, AwsEndpoints, AwsSettings, Clock as _, CloudExecutor, CloudSettings, CloudTarget, SystemClock};
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Longer than the lifetime of any signature.
-pub const PATIENT: u64 = 7200;
+pub const LONG_WAIT_S: u64 = 7200;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -28,7 +28,7 @@ pub const KINDS: [Kind; 4] = [Kind::EcsScale, Kind::EcsRestart, Kind::AsgScale, 
 /// A moto server with a proxy, shared by independent test cases.
 pub struct Cloud {
     pub moto: Moto,
-    pub front: Arc<Front>,
+    pub proxy: Arc<Proxy>,
     pub clock: TestClock,
     keys: tempfile::TempDir,
     made: AtomicU64,
@@ -38,7 +38,7 @@ impl Cloud {
     pub async fn start() -> Self {
         let clock = TestClock::at(SystemClock.now_s());
         let moto = Moto::start().await;
-        let front = Front::start(&moto, clock.clone()).await;
+        let proxy = Proxy::start(&moto, clock.clone()).await;
         moto.ecs("CreateCluster", &json!({"clusterName": "shop"})).await;
         let container = json!({"name": "c", "image": "registry.local/cart:1", "memory": 64});
         moto.ecs("RegisterTaskDefinition", &json!({"family": "cart", "containerDefinitions": [container]})).await;
@@ -46,10 +46,10 @@ impl Cloud {
         moto.autoscaling("CreateLaunchConfiguration", &launch).await;
         let keys = tempfile::tempdir().unwrap();
         std::fs::write(keys.path().join("credentials"), "[default]\naws_access_key_id = AKID\naws_secret_access_key = hush\n").unwrap();
-        Self { moto, front, clock, keys, made: AtomicU64::new(0) }
+        Self { moto, proxy, clock, keys, made: AtomicU64::new(0) }
     }
 
-    pub async fn world(&self, kind: Kind) -> World<'_> {
+    pub async fn fixture(&self, kind: Kind) -> Fixture<'_> {
         let name = format!("svc-{}", self.made.fetch_add(1, Ordering::SeqCst));
         match kind {
             Kind::EcsScale | Kind::EcsRestart => {
@@ -68,7 +68,7 @@ impl Cloud {
                 self.moto.autoscaling("CreateAutoScalingGroup", &parameters).await;
             }
         }
-        World { cloud: self, kind, name, theirs: AtomicU64::new(0) }
+        Fixture { cloud: self, kind, name, external_changes: AtomicU64::new(0) }
     }
 
     pub fn credentials(&self) -> AwsCredentialsFrom {
@@ -76,14 +76,14 @@ impl Cloud {
     }
 }
 
-pub struct World<'a> {
+pub struct Fixture<'a> {
     pub cloud: &'a Cloud,
     pub kind: Kind,
     pub name: String,
-    theirs: AtomicU64,
+    external_changes: AtomicU64,
 }
 
-impl World<'_> {
+impl Fixture<'_> {
     pub fn settings(&self) -> CloudSettings {
         let target = match self.kind {
             Kind::EcsScale | Kind::EcsRestart => {
@@ -91,11 +91,11 @@ impl World<'_> {
             }
             Kind::AsgScale | Kind::AsgRestart => CloudTarget::Asg { region: "eu-west-1".into(), group: self.name.clone() },
         };
-        let url = Some(self.cloud.front.url.clone());
+        let url = Some(self.cloud.proxy.url.clone());
         let endpoints = AwsEndpoints { ecs: url.clone(), autoscaling: url.clone(), sts: url, instance_metadata: None };
         CloudSettings {
             targets: [(format!("shop/{}", self.name), target)].into(),
-            aws: AwsSettings { credentials: self.cloud.credentials(), patience_s: PATIENT, endpoints, ..AwsSettings::default() },
+            aws: AwsSettings { credentials: self.cloud.credentials(), patience_s: LONG_WAIT_S, endpoints, ..AwsSettings::default() },
             timeout_ms: 8000,
             write_timeout_ms: 30_000,
             ..CloudSettings::default()
@@ -107,14 +107,14 @@ impl World<'_> {
     }
 
     /// Creates an executor that does not wait for signatures to expire.
-    pub fn hasty(&self) -> CloudExecutor {
+    pub fn non_waiting(&self) -> CloudExecutor {
         let mut settings = self.settings();
         settings.aws.patience_s = 0;
         self.executor_with(&settings)
     }
 
     /// Creates an executor with short timeouts.
-    pub fn impatient(&self) -> CloudExecutor {
+    pub fn with_short_timeouts(&self) -> CloudExecutor {
         let mut settings = self.settings();
         (settings.timeout_ms, settings.write_timeout_ms) = (1500, 9000);
         self.executor_with(&settings)
@@ -151,7 +151,7 @@ impl World<'_> {
 
     /// Changes the size as another person.
     pub async fn resize(&self, size: u32) {
-        self.theirs.fetch_add(1, Ordering::SeqCst);
+        self.external_changes.fetch_add(1, Ordering::SeqCst);
         match self.kind {
             Kind::EcsScale | Kind::EcsRestart => {
                 self.cloud.moto.ecs("UpdateService", &json!({"cluster": "shop", "service": self.name, "desiredCount": size})).await;
@@ -165,7 +165,7 @@ impl World<'_> {
     }
 }
 
-impl Sink for World<'_> {
+impl Sink for Fixture<'_> {
     type Executor = CloudExecutor;
 
     const COMPARES_AND_SETS: bool = false;
@@ -181,7 +181,7 @@ impl Sink for World<'_> {
         })
     }
 
-    async fn stands(&self) -> Value {
+    async fn state(&self) -> Value {
         match self.kind {
             Kind::EcsScale => self.service().await["desiredCount"].clone(),
             Kind::EcsRestart => self.service().await["deployments"][0]["id"].clone(),
@@ -190,25 +190,25 @@ impl Sink for World<'_> {
                 let (_, rest) = group.split_once("<DesiredCapacity>").unwrap();
                 json!(rest.split_once('<').unwrap().0.parse::<u32>().unwrap())
             }
-            Kind::AsgRestart => json!(self.cloud.front.newest_refresh(&self.name)),
+            Kind::AsgRestart => json!(self.cloud.proxy.newest_refresh(&self.name)),
         }
     }
 
     async fn changes(&self) -> u64 {
-        self.cloud.front.effects(&self.name) + self.theirs.load(Ordering::SeqCst)
+        self.cloud.proxy.effects(&self.name) + self.external_changes.load(Ordering::SeqCst)
     }
 
-    async fn somebody_else_changes_it(&self) {
+    async fn change_externally(&self) {
         match self.kind {
             Kind::EcsScale | Kind::AsgScale => self.resize(4).await,
             Kind::EcsRestart => {
-                self.theirs.fetch_add(1, Ordering::SeqCst);
+                self.external_changes.fetch_add(1, Ordering::SeqCst);
                 let again = json!({"cluster": "shop", "service": self.name, "forceNewDeployment": true});
                 self.cloud.moto.ecs("UpdateService", &again).await;
             }
             Kind::AsgRestart => {
-                self.theirs.fetch_add(1, Ordering::SeqCst);
-                self.cloud.front.refresh(&self.name, "Successful").unwrap();
+                self.external_changes.fetch_add(1, Ordering::SeqCst);
+                self.cloud.proxy.refresh(&self.name, "Successful").unwrap();
             }
         }
     }

@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Prefix of request branches.
 pub(crate) const REQUESTS: &str = "picket/";
 /// How often a fence is tried on a branch that keeps changing, before the attempt fails.
-pub(crate) const TRIES: usize = 5;
+pub(crate) const ATTEMPTS_MAX: usize = 5;
 /// Maximum number of commits with fences read at once.
 const FENCES_MAX: usize = 100_000;
 
@@ -30,7 +30,7 @@ struct Fences {
 
 /// One entry of the GitOps settings with its clients.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     pub entry: GitOpsEntry,
     /// The local copy of the branch.
     pub mirror: Mirror,
@@ -43,7 +43,7 @@ pub(crate) struct Place {
     fences: Mutex<Fences>,
 }
 
-impl Place {
+impl Location {
     /// Creates the clients from validated settings. Creates a folder below `state`.
     ///
     /// # Errors
@@ -51,7 +51,7 @@ impl Place {
     pub(crate) fn new(entry: GitOpsEntry, author: Arc<Author>, state: &Path, git: Duration, http: Duration) -> Result<Self, String> {
         let key = Digest::of(format!("{}\n{}\n{}", entry.repository, entry.branch, entry.path).as_bytes());
         let folder = state.join(&key.0[..16]);
-        std::fs::create_dir_all(&folder).map_err(|e| format!("{}: cannot be made: {e}", folder.display()))?;
+        std::fs::create_dir_all(&folder).map_err(|e| format!("{}: cannot be created: {e}", folder.display()))?;
         let transport = entry.transport().unwrap_or(Transport::File);
         let access = Access::of(&entry, transport, state).map_err(|e| format!("{}: {e}", state.display()))?;
         let mirror = Mirror::new(Git::new(folder, access, git), entry.repository.clone(), entry.branch.clone());
@@ -86,7 +86,7 @@ impl Place {
         let query = Query {
             until: head,
             since: Some(known.head.as_str()).filter(|since| !since.is_empty()),
-            holding: Some(trailer::FENCING_TOKEN),
+            containing: Some(trailer::FENCING_TOKEN),
             path: None,
             max: FENCES_MAX,
             allowed_signers: self.allowed_signers(),
@@ -94,8 +94,8 @@ impl Place {
         let mut tokens = known.tokens;
         for commit in self.mirror.commits(query).await?.iter().filter(|commit| self.is_ours(commit)) {
             for (scope, token) in trailer::read(&commit.message).tokens {
-                let standing = tokens.entry(scope).or_default();
-                *standing = token.max(*standing);
+                let current = tokens.entry(scope).or_default();
+                *current = token.max(*current);
             }
         }
         *self.fences.lock().unwrap_or_else(PoisonError::into_inner) = Fences { head: head.to_owned(), tokens: tokens.clone() };
@@ -104,7 +104,7 @@ impl Place {
 
     /// Creates a commit on `head` (merging `merged`) and moves the branch to it, provided that the
     /// branch is still at `head`. Returns the commit's id.
-    pub(crate) async fn add(
+    pub(crate) async fn commit_and_push(
         &self,
         head: &str,
         merged: Option<&str>,
@@ -112,27 +112,27 @@ impl Place {
         message: &str,
         at: Timestamp,
     ) -> PortResult<String> {
-        let commit = self.mirror.make(&NewCommit { base: head, merged, changes, message, at }, &self.author).await?;
+        let commit = self.mirror.create_commit(&NewCommit { base: head, merged, changes, message, at }, &self.author).await?;
         self.mirror.push(&self.mirror.reference(), Some(&commit), Lease::At(head)).await?;
         Ok(commit)
     }
 
     /// Raises fences on the current head until a read confirms them.
-    pub(crate) async fn raise(&self, wanted: &[(Scope, FencingToken)], at: Timestamp) -> PortResult<()> {
-        for _ in 0..TRIES {
+    pub(crate) async fn raise_fences(&self, wanted: &[(Scope, FencingToken)], at: Timestamp) -> PortResult<()> {
+        for _ in 0..ATTEMPTS_MAX {
             let head = self.head().await?;
-            let standing = self.fences(&head).await?;
-            let missing: Vec<_> = wanted.iter().filter(|(scope, token)| standing.get(scope) < Some(token)).cloned().collect();
+            let current = self.fences(&head).await?;
+            let missing: Vec<_> = wanted.iter().filter(|(scope, token)| current.get(scope) < Some(token)).cloned().collect();
             if missing.is_empty() {
                 return Ok(());
             }
-            match self.add(&head, None, &[], &trailer::fence(&missing), at).await {
+            match self.commit_and_push(&head, None, &[], &trailer::fence(&missing), at).await {
                 // The next iteration checks the result.
                 Ok(_) | Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
-        Err(PortError::Unavailable { what: format!("the fence of {}", self.mirror.name()), why: "it moves all the time".to_owned() })
+        Err(PortError::Unavailable { what: format!("the fence of {}", self.mirror.name()), why: format!("the branch kept moving; gave up after {ATTEMPTS_MAX} attempts") })
     }
 
     /// Returns the scopes of its namespaces.
@@ -141,9 +141,9 @@ impl Place {
     }
 
     /// Returns the trailers of Picket's commits between two commits, newest first.
-    pub(crate) async fn acts_between(&self, since: &str, until: &str, path: &str) -> PortResult<Vec<Trailers>> {
+    pub(crate) async fn actions_between(&self, since: &str, until: &str, path: &str) -> PortResult<Vec<Trailers>> {
         let query =
-            Query { until, since: Some(since), holding: None, path: Some(path), max: FENCES_MAX, allowed_signers: self.allowed_signers() };
+            Query { until, since: Some(since), containing: None, path: Some(path), max: FENCES_MAX, allowed_signers: self.allowed_signers() };
         let commits = self.mirror.commits(query).await?;
         Ok(commits.iter().filter(|commit| self.is_ours(commit)).map(|commit| trailer::read(&commit.message)).collect())
     }

@@ -2,7 +2,7 @@
 //! requests that are unsigned or too old, returns its time, and stores instance refreshes. It
 //! also injects faults into calls.
 
-use crate::gate::{Gate, TestClock, Way};
+use crate::gate::{Gate, TestClock, Handling};
 use crate::moto::Moto;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -16,7 +16,7 @@ use std::time::{Duration, UNIX_EPOCH};
 /// AWS's documents say five minutes, but errors of some services say fifteen.
 pub const LIFE_S: i64 = 900;
 
-pub struct Front {
+pub struct Proxy {
     pub url: String,
     pub gate: Gate,
     pub clock: TestClock,
@@ -37,10 +37,10 @@ struct Refresh {
     status: &'static str,
 }
 
-impl Front {
+impl Proxy {
     pub async fn start(moto: &Moto, clock: TestClock) -> Arc<Self> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let front = Arc::new(Self {
+        let proxy = Arc::new(Self {
             url: format!("http://{}", listener.local_addr().unwrap()),
             gate: Gate::default(),
             clock,
@@ -51,9 +51,9 @@ impl Front {
             moto: moto.url.clone(),
             http: reqwest::Client::builder().no_proxy().build().unwrap(),
         });
-        let app = axum::Router::new().fallback(enter).with_state(front.clone());
+        let app = axum::Router::new().fallback(handle).with_state(proxy.clone());
         tokio::spawn(axum::serve(listener, app).into_future());
-        front
+        proxy
     }
 
     fn now_s(&self) -> i64 {
@@ -152,28 +152,28 @@ impl Front {
     }
 }
 
-async fn enter(State(front): State<Arc<Front>>, headers: HeaderMap, body: Bytes) -> Response {
+async fn handle(State(proxy): State<Arc<Proxy>>, headers: HeaderMap, body: Bytes) -> Response {
     // Handle the request in a task of its own, so that it continues if its sender disconnects.
     let task = tokio::spawn(async move {
-        let way = front.gate.pass().await;
-        let mut response = match way {
-            Way::Lost => std::future::pending().await,
-            Way::Back(status, code) => Call::read(&headers, &body).error(status, code),
-            Way::Through | Way::Unanswered | Way::Late => front.serve(&headers, &body).await,
+        let handling = proxy.gate.pass().await;
+        let mut response = match handling {
+            Handling::Lost => std::future::pending().await,
+            Handling::Reject(status, code) => Call::read(&headers, &body).error(status, code),
+            Handling::Forward | Handling::Unanswered | Handling::Late => proxy.serve(&headers, &body).await,
         };
-        match way {
-            Way::Unanswered => {
-                front.gate.reach();
+        match handling {
+            Handling::Unanswered => {
+                proxy.gate.reach();
                 std::future::pending().await
             }
-            Way::Late => front.gate.finish(),
+            Handling::Late => proxy.gate.finish(),
             _ => {}
         }
-        let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(front.now_s()).unwrap());
+        let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(proxy.now_s()).unwrap());
         response.headers_mut().insert(header::DATE, httpdate(at).parse().unwrap());
         response
     });
-    task.await.expect("the front door answers")
+    task.await.expect("the proxy responds")
 }
 
 /// A parsed request.
