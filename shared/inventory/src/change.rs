@@ -5,7 +5,7 @@ use crate::record::{ConfigMap, ConfigSources, ReplicaSet};
 use crate::{Kind, Subject};
 use picket_core::time::Timestamp;
 
-/// An earlier change than this is not a likely cause.
+/// Changes older than this are unlikely causes.
 const BEFORE_MS: i64 = 30 * 60_000;
 /// A change may have a slightly later timestamp than the problem that it causes.
 const AFTER_MS: i64 = 60_000;
@@ -14,10 +14,10 @@ const CONFIG_MAPS_MAX: usize = 3;
 
 /// A rollout shortly before a problem.
 pub struct Rollout {
-    /// A description for people.
+    /// A human-readable description.
     pub what: String,
-    /// True if there is an earlier revision to go back to.
-    pub can_go_back: bool,
+    /// True if there is an earlier revision to roll back to.
+    pub can_roll_back: bool,
 }
 
 /// Returns the newest rollout of a workload, if it happened shortly before `since`.
@@ -34,7 +34,7 @@ pub fn rollout_before(inventory: &Inventory, workload: &Subject, since: Timestam
     let before = sets.pop();
     let ago = shortly_before(since, newest.created)?;
     let what = before.map_or_else(|| "it was deployed for the first time".to_owned(), |before| difference(newest, before));
-    Some(Rollout { what: format!("{ago}, {what}"), can_go_back: before.is_some() })
+    Some(Rollout { what: format!("{ago}, {what}"), can_roll_back: before.is_some() })
 }
 
 /// Describes how two revisions differ.

@@ -20,7 +20,7 @@ pub fn count(object: &Value, pointer: &str) -> Option<u32> {
     object.pointer(pointer).and_then(Value::as_u64).map(|count| u32::try_from(count).unwrap_or(u32::MAX))
 }
 
-pub fn truth(object: &Value, pointer: &str) -> bool {
+pub fn boolean(object: &Value, pointer: &str) -> bool {
     object.pointer(pointer).and_then(Value::as_bool).unwrap_or(false)
 }
 

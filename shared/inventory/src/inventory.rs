@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_removes_what_it_did_not_have_in_its_own_namespace() {
+    fn relist_removes_missing_objects_of_its_namespace() {
         let mut inventory = Inventory::default();
         assert!(!inventory.has_read(Kind::Pod));
         for (namespace, name) in [("a", "one"), ("a", "two"), ("b", "one")] {

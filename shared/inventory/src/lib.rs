@@ -21,7 +21,7 @@ mod tests;
 
 pub use inventory::{Inventory, Key, key_of};
 pub use kind::Kind;
-pub use listing::{Listed, Listing};
+pub use listing::{ListedProblem, Listing};
 pub use problem::{ContainerLog, Impact, Problem, Reason, one_line};
 pub use subject::Subject;
 pub use view::{Access, Update, View};

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 
 /// A problem ends when it was not seen for this long. A container that keeps crashing looks healthy
 /// while it runs.
-const OVER_MS: i64 = 60_000;
+const EXPIRY_MS: i64 = 60_000;
 
 /// A problem with its history.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Listed {
+pub struct ListedProblem {
     /// The problem as it was last seen.
     #[serde(flatten)]
     pub problem: Problem,
@@ -26,8 +26,8 @@ pub struct Listed {
 /// The current problems of one cluster.
 #[derive(Debug, Default)]
 pub struct Listing {
-    problems: BTreeMap<Subject, Listed>,
-    has_looked: bool,
+    problems: BTreeMap<Subject, ListedProblem>,
+    is_initialized: bool,
 }
 
 impl Listing {
@@ -35,17 +35,17 @@ impl Listing {
     /// been read completely.
     pub fn update(&mut self, found: Vec<Problem>, now: Timestamp) {
         for problem in found {
-            let was_there_before = self.problems.get(&problem.workload).map_or(!self.has_looked, |known| known.was_there_before);
-            self.problems.insert(problem.workload.clone(), Listed { problem, was_there_before, last_seen: now });
+            let was_there_before = self.problems.get(&problem.workload).map_or(!self.is_initialized, |known| known.was_there_before);
+            self.problems.insert(problem.workload.clone(), ListedProblem { problem, was_there_before, last_seen: now });
         }
-        self.problems.retain(|_, listed| now.since_ms(listed.last_seen) < OVER_MS);
-        self.has_looked = true;
+        self.problems.retain(|_, listed| now.since_ms(listed.last_seen) < EXPIRY_MS);
+        self.is_initialized = true;
     }
 
     /// Returns the problems that have not ended, worst first.
     #[must_use]
-    pub fn listed(&self) -> Vec<&Listed> {
-        let mut listed: Vec<&Listed> = self.problems.values().collect();
+    pub fn listed(&self) -> Vec<&ListedProblem> {
+        let mut listed: Vec<&ListedProblem> = self.problems.values().collect();
         listed.sort_by_key(|listed| (listed.problem.impact, listed.problem.since));
         listed
     }

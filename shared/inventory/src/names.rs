@@ -38,7 +38,7 @@ impl Inventory {
         names.into_iter().map(named).collect()
     }
 
-    /// The workload of a pod, and the memory limits of its containers as their manifest has them.
+    /// Returns a pod's workload and its containers' memory limits, as written in the manifest.
     #[must_use]
     pub fn pod(&self, namespace: &str, name: &str) -> Option<(Subject, BTreeMap<String, String>)> {
         let pod = self.pods.get(&(namespace.to_owned(), name.to_owned()))?;

@@ -16,7 +16,6 @@ pub enum Update {
     },
     /// An object was deleted.
     Removed {
-        /// The kind of the object.
         kind: Kind,
         key: Key,
     },
@@ -28,7 +27,7 @@ pub enum Update {
         /// The keys of all objects in the list.
         listed: BTreeSet<Key>,
     },
-    /// From now on, objects of a kind can be read in this way.
+    /// The access to a kind has changed.
     Access {
         kind: Kind,
         /// The namespace; `None` for all.

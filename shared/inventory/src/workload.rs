@@ -28,7 +28,7 @@ impl Group<'_> {
     /// Returns the pods that count for the workload: those that have not ended and are not being
     /// deleted.
     pub fn live(&self) -> impl Iterator<Item = &Pod> {
-        self.pods.iter().copied().filter(|pod| !pod.is_finished() && pod.gone_by.is_none())
+        self.pods.iter().copied().filter(|pod| !pod.is_finished() && pod.deletion_deadline.is_none())
     }
 
     /// Returns the sources from which the workload's pods read their configuration.

@@ -1,8 +1,8 @@
 //! The actuator claims signed permits and carries out exactly the permitted work (docs/protocol.md: Claim, Write, Proof).
 
-mod abandoning;
+mod cleanup;
 mod fences;
-mod keeping;
+mod retention;
 mod outer_locks;
 mod recovery;
 #[cfg(test)]
@@ -10,10 +10,10 @@ mod tests;
 
 pub use outer_locks::OuterLocking;
 
-use abandoning::Abandoning;
+use cleanup::CleanupQueue;
 use ed25519_dalek::VerifyingKey;
-use keeping::Kept;
-use outer_locks::{OuterLocks, Taken, keeps_lock};
+use retention::RetainedEntries;
+use outer_locks::{OuterLocks, AcquireResult, keeps_lock};
 use picket_core::action::Digest;
 use picket_core::audit::AuditEntry;
 use picket_core::claim::{ClaimRequest, ClaimedAction};
@@ -52,9 +52,8 @@ pub struct ActuatorSettings {
 /// The ports that the actuator calls.
 #[derive(Debug)]
 pub struct ActuatorPorts<C, X, A, J> {
-    /// The coordinator, as this actuator.
+    /// A client that authenticates as this actuator.
     pub coordinator: C,
-    /// Executes the actions.
     pub executor: X,
     /// The audit log, which is written before every claim (I8).
     pub audit: A,
@@ -67,11 +66,11 @@ pub struct ActuatorPorts<C, X, A, J> {
 pub struct Actuator<C, X, A, J, L> {
     settings: ActuatorSettings,
     ports: ActuatorPorts<C, X, A, J>,
-    office: Option<Office>,
+    registration: Option<Registration>,
     revision: u64,
     locks: OuterLocks<L>,
     /// Permits that are not processed yet.
-    permits: BTreeMap<EntryId, Wanted>,
+    permits: BTreeMap<EntryId, PendingPermit>,
     /// Claims that were sent but not answered. The actuator repeats the same request with the same reading of the target [M3].
     sent: BTreeMap<EntryId, SentClaim>,
     /// The number of claims per permit that were refused because of outdated facts. The permit stays valid, and the next claim needs a new
@@ -80,7 +79,7 @@ pub struct Actuator<C, X, A, J, L> {
     /// Permits that could not be claimed in the last step.
     late: BTreeSet<EntryId>,
     /// Prepared work that may have to be cleaned up.
-    abandoning: Abandoning,
+    cleanup: CleanupQueue,
     /// Claims whose outcome must be proven.
     unproven: Vec<JournalEntry>,
     /// Reports that the coordinator has not accepted yet.
@@ -88,12 +87,12 @@ pub struct Actuator<C, X, A, J, L> {
     /// Claims of this cluster whose writes may still land, according to the ledger.
     unfenced: BTreeMap<EntryId, LedgerEntry>,
     /// Finished entries that stay in the journal.
-    kept: Kept,
+    retained: RetainedEntries,
 }
 
 /// The registration that allows the actuator to act.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-struct Office {
+struct Registration {
     epoch: u64,
     /// The restore epoch of the coordinator that issued `epoch`.
     restore_epoch: u64,
@@ -103,7 +102,7 @@ struct Office {
 
 /// A permit and the proposal that led to it.
 #[derive(Clone, Debug)]
-struct Wanted {
+struct PendingPermit {
     permit: Permit,
     proposal: Proposal,
 }
@@ -117,7 +116,7 @@ struct SentClaim {
 
 /// The reason why a permit was not claimed.
 #[derive(Debug)]
-enum NotClaimed {
+enum ClaimError {
     Void(String),
     /// The cluster would refuse the action, or the action would change nothing.
     NotPossible(String),
@@ -126,7 +125,7 @@ enum NotClaimed {
     Waiting,
 }
 
-impl From<PortError> for NotClaimed {
+impl From<PortError> for ClaimError {
     fn from(error: PortError) -> Self {
         match error {
             PortError::Refused { .. } | PortError::NotFound { .. } => Self::Void(error.to_string()),
@@ -135,9 +134,9 @@ impl From<PortError> for NotClaimed {
     }
 }
 
-impl NotClaimed {
+impl ClaimError {
     /// Classifies an error of the executor's `prepare`, which runs before the claim.
-    fn by_target(error: PortError) -> Self {
+    fn from_prepare(error: PortError) -> Self {
         match error {
             PortError::Refused { what, why } => Self::NotPossible(format!("{what}: {why}")),
             PortError::NotFound { .. } => Self::NotPossible(error.to_string()),
@@ -153,22 +152,21 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Self {
             settings,
             ports,
-            office: None,
+            registration: None,
             revision: 0,
             locks: OuterLocks::new(outer_lock),
             permits: BTreeMap::new(),
             sent: BTreeMap::new(),
             refused: BTreeMap::new(),
             late: BTreeSet::new(),
-            abandoning: Abandoning::default(),
+            cleanup: CleanupQueue::default(),
             unproven: Vec::new(),
             unreported: Vec::new(),
             unfenced: BTreeMap::new(),
-            kept: Kept::new(),
+            retained: RetainedEntries::new(),
         }
     }
 
-    /// Returns the ports.
     pub const fn ports(&self) -> &ActuatorPorts<C, X, A, J> {
         &self.ports
     }
@@ -180,41 +178,41 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     /// Returns an error if the coordinator, the cluster, the audit log or the journal is unavailable. The caller can call this again.
     pub async fn step(&mut self, clock: &(dyn Fn() -> Timestamp + Send + Sync), wait_ms: u64) -> PortResult<()> {
         let status = self.ports.coordinator.status().await?;
-        self.abandoning.turn();
+        self.cleanup.begin_step();
         self.forget_covered(&status).await?;
-        let epoch = self.office(&status, clock).await?;
-        self.locks.keep().await;
+        let epoch = self.ensure_registered(&status, clock).await?;
+        self.locks.renew_all().await;
         self.report_all(epoch).await?;
         // An unproven claim blocks its own scopes but no other work.
         let proven = self.prove_all(epoch, clock).await;
-        self.upload_when_asked(&status, epoch).await?;
+        self.upload_after_restore(&status, epoch).await?;
         // A fence that cannot be raised now delays no permit, because there are no permits during a STOP.
-        let fenced = self.raise_when_asked(&status, epoch, clock).await;
+        let fenced = self.raise_stop_fences(&status, epoch, clock).await;
         self.follow_ledger(wait_ms).await?;
         let mut acted = Ok(());
         let mut permits: Vec<_> = std::mem::take(&mut self.permits).into_values().collect();
         // A permit that cannot be claimed yet, for example because checks are pending or its target is unavailable, does not delay others.
         // Permits that had to wait before come last.
-        permits.sort_by_key(|wanted| self.late.contains(&wanted.permit.body.entry));
-        for wanted in permits {
-            acted = acted.and(self.act(epoch, &wanted, clock).await);
+        permits.sort_by_key(|pending| self.late.contains(&pending.permit.body.entry));
+        for pending in permits {
+            acted = acted.and(self.act(epoch, &pending, clock).await);
         }
         self.late.retain(|entry| self.permits.contains_key(entry));
-        let taken_up = self.take_up(epoch, clock).await;
+        let recovered = self.recover_claims(epoch, clock).await;
         self.abandon_one(&status, clock).await;
-        proven.and(taken_up).and(fenced).and(acted)
+        proven.and(recovered).and(fenced).and(acted)
     }
 
     /// Returns the current epoch. Registers again if there is none, or if the coordinator was restored since [M13].
-    async fn office(&mut self, status: &CoordinatorStatus, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<u64> {
-        if let Some(office) = self.office.filter(|office| office.restore_epoch == status.restore_epoch) {
-            return Ok(office.epoch);
+    async fn ensure_registered(&mut self, status: &CoordinatorStatus, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<u64> {
+        if let Some(registration) = self.registration.filter(|registration| registration.restore_epoch == status.restore_epoch) {
+            return Ok(registration.epoch);
         }
         let id = format!("register-{}-{}", self.settings.cluster, clock().0);
         match self.ports.coordinator.submit(id.into(), Command::Register).await? {
             Answer::Epoch { epoch } => {
                 self.resume(status.restore.is_some()).await?;
-                self.office = Some(Office { epoch, restore_epoch: status.restore_epoch, fenced_stop: 0 });
+                self.registration = Some(Registration { epoch, restore_epoch: status.restore_epoch, fenced_stop: 0 });
                 Ok(epoch)
             }
             other => Err(PortError::Refused { what: "register".into(), why: format!("{other:?}") }),
@@ -229,14 +227,14 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             self.locks.release_all_but(&ledger.iter().filter(|e| keeps_lock(e)).map(|e| e.id.clone()).collect()).await;
             self.unfenced.clear();
             for entry in ledger {
-                self.note(entry, None);
+                self.apply_entry(entry, None);
             }
         }
         for LedgerChange { entry, permit, .. } in page.changes {
             if !keeps_lock(&entry) {
                 self.locks.release(&entry.id).await;
             }
-            self.note(entry, permit);
+            self.apply_entry(entry, permit);
         }
         self.revision = page.revision;
         Ok(())
@@ -246,7 +244,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         entry.work.action().service.cluster == self.settings.cluster
     }
 
-    fn note(&mut self, entry: LedgerEntry, permit: Option<Permit>) {
+    fn apply_entry(&mut self, entry: LedgerEntry, permit: Option<Permit>) {
         if entry.waits_for_fence() && self.is_ours(&entry) {
             self.unfenced.insert(entry.id.clone(), entry.clone());
         } else {
@@ -254,7 +252,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
         match (entry.state, permit) {
             (EntryState::Permitted, Some(permit)) if self.is_ours(&entry) => {
-                self.permits.insert(entry.id, Wanted { permit, proposal: entry.proposal });
+                self.permits.insert(entry.id, PendingPermit { permit, proposal: entry.proposal });
             }
             // The entry is still permitted, and this change contains no permit. The known permit stays valid.
             (EntryState::Permitted, None) => {}
@@ -262,14 +260,14 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             _ if self.sent.contains_key(&entry.id) => {}
             _ => {
                 self.permits.remove(&entry.id);
-                self.note_end(&entry);
+                self.schedule_cleanup(&entry);
             }
         }
     }
 
-    async fn act(&mut self, epoch: u64, wanted: &Wanted, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
-        let permit = &wanted.permit;
-        match self.claim(epoch, wanted, clock).await {
+    async fn act(&mut self, epoch: u64, pending: &PendingPermit, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
+        let permit = &pending.permit;
+        match self.claim(epoch, pending, clock).await {
             Ok(Some((claimed, sent))) => {
                 self.refused.remove(&permit.body.entry);
                 self.execute(epoch, &claimed, sent, clock).await
@@ -278,38 +276,38 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 self.locks.release(&permit.body.entry).await;
                 Ok(())
             }
-            Err(NotClaimed::Waiting) => {
-                self.permits.insert(permit.body.entry.clone(), wanted.clone());
+            Err(ClaimError::Waiting) => {
+                self.permits.insert(permit.body.entry.clone(), pending.clone());
                 Ok(())
             }
-            Err(NotClaimed::Void(why)) => {
+            Err(ClaimError::Void(why)) => {
                 self.sent.remove(&permit.body.entry);
                 let detail = serde_json::json!({ "why": why });
                 self.audit(clock(), "not_claimed", permit.body.entry.as_str(), detail).await.map(|_| ())
             }
-            Err(NotClaimed::NotPossible(why)) => {
+            Err(ClaimError::NotPossible(why)) => {
                 let detail = serde_json::json!({ "why": why });
                 self.audit(clock(), "not_claimed", permit.body.entry.as_str(), detail).await?;
-                self.withdraw(epoch, wanted, why).await
+                self.withdraw(epoch, pending, why).await
             }
-            Err(NotClaimed::Later(error)) => {
+            Err(ClaimError::Later(error)) => {
                 // The permit stays valid until it expires, so the next step tries again.
                 self.late.insert(permit.body.entry.clone());
-                self.permits.insert(permit.body.entry.clone(), wanted.clone());
+                self.permits.insert(permit.body.entry.clone(), pending.clone());
                 Err(error)
             }
         }
     }
 
     /// Withdraws the permit with the reason, so that the ledger does not wait for the permit to expire.
-    async fn withdraw(&mut self, epoch: u64, wanted: &Wanted, why: String) -> PortResult<()> {
-        let entry = wanted.permit.body.entry.clone();
+    async fn withdraw(&mut self, epoch: u64, pending: &PendingPermit, why: String) -> PortResult<()> {
+        let entry = pending.permit.body.entry.clone();
         let id = format!("withdraw-{entry}-{epoch}").into();
         match self.ports.coordinator.submit(id, Command::Withdraw { entry: entry.clone(), actuator_epoch: epoch, why }).await {
             // A coordinator group that still has a node of an earlier release refuses this command. The permit then expires.
             Ok(_) | Err(PortError::Refused { .. }) => Ok(()),
             Err(error) => {
-                self.permits.insert(entry, wanted.clone());
+                self.permits.insert(entry, pending.clone());
                 Err(error)
             }
         }
@@ -320,18 +318,18 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     async fn claim(
         &mut self,
         epoch: u64,
-        wanted: &Wanted,
+        pending: &PendingPermit,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
-    ) -> Result<Option<(ClaimedAction, SentClaim)>, NotClaimed> {
-        let permit = &wanted.permit;
+    ) -> Result<Option<(ClaimedAction, SentClaim)>, ClaimError> {
+        let permit = &pending.permit;
         let entry = permit.body.entry.clone();
         let sent = match self.sent.get(&entry) {
             Some(sent) => sent.clone(),
             None => {
                 self.check(permit).await?;
                 self.take_locks(epoch, permit, clock).await?;
-                match self.ready(epoch, wanted, clock).await {
-                    Err(void @ (NotClaimed::Void(_) | NotClaimed::NotPossible(_))) => {
+                match self.prepare_claim(epoch, pending, clock).await {
+                    Err(void @ (ClaimError::Void(_) | ClaimError::NotPossible(_))) => {
                         self.locks.release(&entry).await;
                         return Err(void);
                     }
@@ -340,7 +338,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             }
         };
         if !self.locks.still_held(&entry).await {
-            self.without_lock(&entry, clock).await?;
+            self.handle_lost_lock(&entry, clock).await?;
             return Ok(None);
         }
         self.sent.insert(entry.clone(), sent.clone());
@@ -349,15 +347,15 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         // answer.
         let attempt = self.refused.get(&entry).copied().unwrap_or(0);
         let answer =
-            self.ports.coordinator.submit(format!("claim-{entry}-{epoch}-{attempt}").into(), command).await.map_err(NotClaimed::Later)?;
+            self.ports.coordinator.submit(format!("claim-{entry}-{epoch}-{attempt}").into(), command).await.map_err(ClaimError::Later)?;
         self.sent.remove(&entry);
         match answer {
             Answer::Claimed { confirmation } => match ClaimedAction::confirm(permit, &confirmation, epoch, &self.settings.key) {
                 Ok(claimed) => {
-                    self.abandoning.forget(&permit.body.digest);
+                    self.cleanup.forget(&permit.body.digest);
                     Ok(Some((claimed, sent)))
                 }
-                Err(error) => Err(NotClaimed::Void(error.to_string())),
+                Err(error) => Err(ClaimError::Void(error.to_string())),
             },
             Answer::Refused { violations } => {
                 self.ports.journal.forget(&entry).await?;
@@ -365,49 +363,49 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 self.audit(clock(), "claim_refused", entry.as_str(), detail).await?;
                 if violations.iter().all(|v| v.rule == LimitRule::StaleFacts) {
                     self.refused.insert(entry, attempt + 1);
-                    return Err(NotClaimed::Later(PortError::Unavailable {
+                    return Err(ClaimError::Later(PortError::Unavailable {
                         what: "fresh facts".into(),
-                        why: "the observer's are too old to claim on".into(),
+                        why: "the observer's facts are too old for a claim".into(),
                     }));
                 }
                 self.refused.remove(&entry);
                 Ok(None)
             }
-            other => Err(NotClaimed::Void(format!("the coordinator answered a claim with {other:?}"))),
+            other => Err(ClaimError::Void(format!("the coordinator answered a claim with {other:?}"))),
         }
     }
 
     /// Takes the outer lock of every scope in the permit. The target is read only after that.
-    async fn take_locks(&mut self, epoch: u64, permit: &Permit, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<(), NotClaimed> {
+    async fn take_locks(&mut self, epoch: u64, permit: &Permit, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<(), ClaimError> {
         let body = &permit.body;
         // The epoch makes the holder unique after each restart. Locks of earlier holders end with their TTL.
         let holder = format!("picket/{}/{}/{epoch}", self.settings.cluster, body.entry);
         match self.locks.take(&body.entry, &holder, body.tokens.keys().cloned().collect()).await? {
-            Taken::Yes => Ok(()),
-            Taken::No { first } => {
+            AcquireResult::Acquired => Ok(()),
+            AcquireResult::Contended { first } => {
                 if first {
                     let detail = serde_json::json!({ "holder": holder, "scopes": body.tokens.keys().collect::<Vec<_>>() });
                     self.audit(clock(), "waits_for_outer_lock", body.entry.as_str(), detail).await?;
                 }
-                Err(NotClaimed::Waiting)
+                Err(ClaimError::Waiting)
             }
         }
     }
 
     /// Handles a lost outer lock. No claim is sent without it, but the ledger shows whether an earlier copy was accepted.
-    async fn without_lock(&mut self, entry: &EntryId, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<(), NotClaimed> {
+    async fn handle_lost_lock(&mut self, entry: &EntryId, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<(), ClaimError> {
         if !self.sent.contains_key(entry) {
             // No claim was sent yet. The next step takes the lock and reads the target again.
             self.locks.release(entry).await;
             self.ports.journal.forget(entry).await?;
-            return Err(NotClaimed::Waiting);
+            return Err(ClaimError::Waiting);
         }
-        let ledger = self.ports.coordinator.entries(0).await.map_err(NotClaimed::Later)?;
+        let ledger = self.ports.coordinator.entries(0).await.map_err(ClaimError::Later)?;
         let known = ledger.iter().find(|e| e.id == *entry);
         let state = known.map(|e| e.state);
         if state == Some(EntryState::Permitted) {
             // A copy of the claim may still arrive.
-            return Err(NotClaimed::Waiting);
+            return Err(ClaimError::Waiting);
         }
         let detail = serde_json::json!({ "why": "the outer lock was lost before the claim was answered", "state": state });
         self.audit(clock(), "outer_lock_lost", entry.as_str(), detail).await?;
@@ -423,13 +421,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 
     /// Reads the target, and records the reading and the permit in the audit log and the journal. These are all steps between the checks
     /// and the claim.
-    async fn ready(&mut self, epoch: u64, wanted: &Wanted, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<SentClaim, NotClaimed> {
-        let body = &wanted.permit.body;
-        let token = body.tokens.values().copied().max().ok_or_else(|| NotClaimed::Void("the permit carries no token".into()))?;
-        self.abandoning.made_ready(&body.digest, &body.work);
-        let before = self.ports.executor.prepare(&body.work).await.map_err(NotClaimed::by_target)?;
+    async fn prepare_claim(&mut self, epoch: u64, pending: &PendingPermit, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<SentClaim, ClaimError> {
+        let body = &pending.permit.body;
+        let token = body.tokens.values().copied().max().ok_or_else(|| ClaimError::Void("the permit carries no token".into()))?;
+        self.cleanup.track(&body.digest, &body.work);
+        let before = self.ports.executor.prepare(&body.work).await.map_err(ClaimError::from_prepare)?;
         if before.token.is_some_and(|seen| seen > token) {
-            return Err(NotClaimed::Void(format!("the target carries token {:?}, the permit only {token}", before.token)));
+            return Err(ClaimError::Void(format!("the target carries token {:?}, the permit only {token}", before.token)));
         }
         let mut detail = serde_json::json!({ "digest": body.digest, "work": body.work, "token": token, "before": before.object, "version": before.resource_version });
         if let Some(outer) = self.locks.record(&body.entry) {
@@ -446,7 +444,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let journal = JournalEntry {
             claim,
             work: body.work.clone(),
-            proposal: Box::new(wanted.proposal.clone()),
+            proposal: Box::new(pending.proposal.clone()),
             cost_pods: body.reserved_pods,
             token,
             before,
@@ -457,22 +455,22 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Ok(SentClaim { journal, sent_at: clock() })
     }
 
-    async fn check(&self, permit: &Permit) -> Result<(), NotClaimed> {
-        permit.verify(&self.settings.key).map_err(|e| NotClaimed::Void(e.to_string()))?;
+    async fn check(&self, permit: &Permit) -> Result<(), ClaimError> {
+        permit.verify(&self.settings.key).map_err(|e| ClaimError::Void(e.to_string()))?;
         let body = &permit.body;
         if body.cluster != self.settings.cluster {
-            return Err(NotClaimed::Void(format!("the permit is for cluster {}", body.cluster)));
+            return Err(ClaimError::Void(format!("the permit is for cluster {}", body.cluster)));
         }
         if body.demonstration && !self.settings.demonstration {
-            return Err(NotClaimed::Void("permits of the demonstration CA are not honoured on a real cluster".into()));
+            return Err(ClaimError::Void("permits of the demonstration CA are not honoured on a real cluster".into()));
         }
         let now = self.ports.coordinator.status().await?.now;
         if now >= body.expires_at {
-            return Err(NotClaimed::Void(format!("the permit expired at {}, it is {now}", body.expires_at)));
+            return Err(ClaimError::Void(format!("the permit expired at {}, it is {now}", body.expires_at)));
         }
         for (scope, token) in &body.tokens {
             if !self.ports.journal.raise(scope, *token).await? {
-                return Err(NotClaimed::Void(format!("a higher token than {token} was seen for {scope}")));
+                return Err(ClaimError::Void(format!("a higher token than {token} was seen for {scope}")));
             }
         }
         Ok(())

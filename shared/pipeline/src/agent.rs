@@ -6,17 +6,17 @@ mod denials;
 mod experience;
 mod ledger_symptoms;
 mod left_open;
-mod told;
+mod facts_cache;
 
 pub use case::Case;
 
-use crate::agent::case::{Progress, is_still_there};
+use crate::agent::case::{NextStep, is_incident_open};
 use crate::agent::cluster::ClusterView;
 use crate::agent::denials::Denials;
 use crate::agent::experience::{Experience, post_mortem};
-use crate::agent::ledger_symptoms::readable_by_all;
+use crate::agent::ledger_symptoms::backward_compatible;
 use crate::agent::left_open::resolve_left_open;
-use crate::pages::are_known_to_people;
+use crate::pages::has_open_page;
 use picket_core::action::Action;
 use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
@@ -38,10 +38,8 @@ use std::sync::Arc;
 /// The properties in which agents differ.
 #[derive(Clone)]
 pub struct AgentProfile {
-    /// The kind of the agent.
     pub kind: AgentKind,
-    /// Returns findings that need a long window instead of a deviation, such as waste. Called once per service and look with the service's
-    /// readings.
+    /// Returns findings that need a long window instead of a deviation, such as waste. Called once per service and tick.
     pub findings: fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>,
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
@@ -59,7 +57,7 @@ pub struct AgentSettings {
     pub clusters: Vec<ClusterName>,
     /// Reads `replay.>` instead of live telemetry. All actions are then limited to the phase Observe.
     pub replay: bool,
-    /// Event time between two looks at the baselines.
+    /// Event time between two updates of the baselines.
     pub tick_ms: i64,
     /// The time between an incident's opening and its first diagnosis, because further symptoms usually follow the first ones.
     pub settle_ms: i64,
@@ -69,9 +67,7 @@ pub struct AgentSettings {
     pub page_after_ms: i64,
     /// The maximum number of proposals for one incident. A person is paged after that.
     pub attempts_max: u32,
-    /// Settings of the baselines.
     pub detection: DetectionSettings,
-    /// Settings of the correlation.
     pub correlation: CorrelationSettings,
     /// Elapsed real time in milliseconds, for the latency of a diagnosis.
     pub stopwatch: Arc<dyn Fn() -> f64 + Send + Sync>,
@@ -82,7 +78,7 @@ pub struct AgentSettings {
 pub struct AgentPorts<B, C, D, P, N> {
     /// Telemetry and topics.
     pub bus: B,
-    /// The coordinator, as this agent.
+    /// A client that authenticates as this agent.
     pub coordinator: C,
     /// Finds causes.
     pub engine: D,
@@ -142,7 +138,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.clusters.iter().flat_map(|(cluster, view)| view.unattributed().map(move |lost| (cluster, lost)))
     }
 
-    /// Returns the ports.
     pub const fn ports(&self) -> &AgentPorts<B, C, D, P, N> {
         &self.ports
     }
@@ -169,24 +164,24 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     async fn watch_cluster(&mut self, cluster: &ClusterName, now: Timestamp) -> PortResult<()> {
         let Some(view) = self.clusters.get_mut(cluster) else { return Ok(()) };
         view.refresh(&self.ports.bus).await?;
-        let events = view.look(&self.ports.bus, &self.settings, &self.profile, now).await?;
+        let events = view.detect(&self.ports.bus, &self.settings, &self.profile, now).await?;
         if !view.is_live(now) {
             return Ok(());
         }
         for event in events {
             match event {
                 IncidentEvent::Opened(incident) => {
-                    let next_at = self.first_look(&incident, now);
+                    let next_at = self.first_diagnosis_at(&incident, now);
                     if let Some(case) = self.cases.get_mut(&incident.id) {
                         case.reopen(next_at, now);
                     }
-                    self.note(incident, now).await?;
+                    self.update_case(incident, now).await?;
                 }
-                IncidentEvent::Updated(incident) => self.note(incident, now).await?,
+                IncidentEvent::Updated(incident) => self.update_case(incident, now).await?,
                 IncidentEvent::Resolved(incident) => self.resolve(incident).await?,
             }
         }
-        if !self.settings.replay && self.clusters.get_mut(cluster).is_some_and(|view| view.has_seen_what_lasts(now)) {
+        if !self.settings.replay && self.clusters.get_mut(cluster).is_some_and(|view| view.is_ready_to_take_over(now)) {
             resolve_left_open(&self.ports.bus, self.profile.kind, cluster, &self.cases, now).await?;
             self.clusters.get_mut(cluster).into_iter().for_each(ClusterView::take_over);
         }
@@ -195,7 +190,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
 
     /// Returns the time of an incident's first diagnosis. Further symptoms usually follow the first ones, and late metrics must have
     /// arrived.
-    fn first_look(&self, incident: &Incident, now: Timestamp) -> Timestamp {
+    fn first_diagnosis_at(&self, incident: &Incident, now: Timestamp) -> Timestamp {
         let seen = self.seen_until(&incident.service.cluster, now);
         now.plus_ms(self.settings.settle_ms + incident.onset.since_ms(seen).max(0))
     }
@@ -211,12 +206,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         status.now.plus_ms(-now.since_ms(self.seen_until(&action.service.cluster, now)))
     }
 
-    async fn note(&mut self, incident: Incident, now: Timestamp) -> PortResult<()> {
+    async fn update_case(&mut self, incident: Incident, now: Timestamp) -> PortResult<()> {
         if incident.agent != self.profile.kind {
             return Ok(());
         }
         let id = incident.id.clone();
-        let first_at = self.first_look(&incident, now);
+        let first_at = self.first_diagnosis_at(&incident, now);
         let interval_ms = self.clusters.get(&incident.service.cluster).map_or(0, ClusterView::interval_ms);
         let case = self.cases.entry(id.clone()).or_insert_with(|| Case::new(incident.clone(), first_at, now));
         case.incident = incident;
@@ -272,19 +267,19 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let Some(case) = self.cases.get_mut(id) else { return Ok(()) };
         case.next_at = now.plus_ms(self.settings.again_ms);
         // Each new diagnosis may find another cause and therefore another remedy.
-        let step = denied.map_or_else(|| case.next_step(&diagnosis), Progress::Abstain);
+        let step = denied.map_or_else(|| case.next_step(&diagnosis), NextStep::Abstain);
         // Stale evidence does not replace an earlier diagnosis, which stays valid until the agent sees something new.
         let is_stale = matches!(diagnosis.verdict, Verdict::Abstained { why: Abstention::Stale });
         if !is_stale || case.diagnosis.is_none() {
             case.diagnosis = Some(diagnosis);
         }
         match step {
-            Progress::Abstain(why) => case.decision = Some(format!("abstained: {why}")),
-            Progress::Exhausted(why) => {
+            NextStep::Abstain(why) => case.decision = Some(format!("abstained: {why}")),
+            NextStep::Exhausted(why) => {
                 case.decision = Some(why);
                 case.give_up();
             }
-            Progress::Propose(action) => match self.must_wait(id, &action) {
+            NextStep::Propose(action) => match self.must_wait(id, &action) {
                 Some(why) => {
                     if let Some(case) = self.cases.get_mut(id) {
                         case.decision = Some(why);
@@ -293,13 +288,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 None => self.propose(id, action, status, now).await?,
             },
         }
-        self.tell(id, now).await
+        self.publish_and_page(id, now).await
     }
 
     /// Returns the reason if a person has denied the remedy.
     fn denied(&self, incident: &Incident, diagnosis: &Diagnosis) -> Option<String> {
         let Verdict::Cause { cause, action: Some(action), .. } = &diagnosis.verdict else { return None };
-        let denied = self.denials.stand_against(incident, *cause, action, |other| self.cases.contains_key(other));
+        let denied = self.denials.is_denied_for(incident, *cause, action, |other| self.cases.contains_key(other));
         denied.then(|| format!("a person has denied this remedy: {}", action.sentence()))
     }
 
@@ -309,11 +304,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return None;
         }
         let cluster = &action.service.cluster;
-        if let Some(trouble) = self.clusters.get(cluster).and_then(|view| view.trouble(self.profile.kind)) {
-            return Some(format!("waits: {} has trouble", trouble.service));
+        if let Some(other_incident) = self.clusters.get(cluster).and_then(|view| view.other_incident(self.profile.kind)) {
+            return Some(format!("waits: {} has an open incident", other_incident.service));
         }
         let busy = self.cases.iter().find(|(other, case)| *other != id && &case.incident.service.cluster == cluster && case.is_in_flight());
-        busy.map(|(_, case)| format!("waits for the act on {}", case.incident.service))
+        busy.map(|(_, case)| format!("waits for the action on {}", case.incident.service))
     }
 
     async fn propose(&mut self, id: &IncidentId, action: Action, status: &CoordinatorStatus, now: Timestamp) -> PortResult<()> {
@@ -330,7 +325,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             confidence: *confidence,
             services_degraded: case.services_degraded(),
             evidence_echo: self.evidence_echo(&action, status, now),
-            symptoms: readable_by_all(case.incident.symptoms()),
+            symptoms: backward_compatible(case.incident.symptoms()),
             action,
             replay: self.settings.replay,
             monthly_saving_usd: saving,
@@ -338,7 +333,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         };
         let early = view.and_then(ClusterView::facts).map(|facts| self.ports.policy.check(&proposal, facts, now)).unwrap_or_default();
         if !early.is_empty() {
-            return self.take_denial(id, &early, "policy", now);
+            return self.handle_denial(id, &early, "policy", now);
         }
         let request_id = format!("propose-{}", proposal.id);
         let answer = self.ports.coordinator.submit(request_id.into(), Command::Propose { proposal: Box::new(proposal) }).await?;
@@ -351,19 +346,19 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 case.entry = Some(entry);
                 case.decision = Some(decision.as_str().to_owned());
                 match decision {
-                    Decision::Denied { violations } => return self.take_denial(id, &violations, "coordinator", now),
+                    Decision::Denied { violations } => return self.handle_denial(id, &violations, "coordinator", now),
                     Decision::Shadowed => case.give_up(),
                     Decision::AwaitingApproval | Decision::Queued { .. } | Decision::Permitted { .. } => case.wait(),
                 }
             }
-            Answer::Refused { violations } => return self.take_denial(id, &violations, "coordinator", now),
-            other => tracing::error!(?other, "the coordinator answered a proposal with something else"),
+            Answer::Refused { violations } => return self.handle_denial(id, &violations, "coordinator", now),
+            other => tracing::error!(?other, "unexpected response to a proposal"),
         }
         Ok(())
     }
 
-    /// Processes a denial. The agent tries again if the reason can pass with time, and gives up otherwise.
-    fn take_denial(&mut self, id: &IncidentId, violations: &[Violation], by: &str, now: Timestamp) -> PortResult<()> {
+    /// Processes a denial. The agent retries if the reason is temporary, and gives up otherwise.
+    fn handle_denial(&mut self, id: &IncidentId, violations: &[Violation], by: &str, now: Timestamp) -> PortResult<()> {
         let Some(case) = self.cases.get_mut(id) else { return Ok(()) };
         let reasons: Vec<_> = violations.iter().map(|v| v.reason.as_str()).collect();
         case.decision = Some(format!("denied by {by}: {}", reasons.join("; ")));
@@ -387,7 +382,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             )
         });
         if violations.iter().any(|v| v.rule == LimitRule::Cooldown) {
-            case.bar();
+            case.mark_cooldown();
         }
         if passing && case.attempts < self.settings.attempts_max {
             case.next_at = now.plus_ms(2 * self.settings.again_ms);
@@ -398,7 +393,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     /// Publishes the state of a case, and pages a person if necessary.
-    async fn tell(&mut self, id: &IncidentId, now: Timestamp) -> PortResult<()> {
+    async fn publish_and_page(&mut self, id: &IncidentId, now: Timestamp) -> PortResult<()> {
         let may_page = !self.settings.replay && !self.profile.patient;
         let page_after_ms = self.settings.page_after_ms;
         let Some(case) = self.cases.get_mut(id) else { return Ok(()) };
@@ -411,7 +406,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let Some(case) = self.cases.get(id).filter(|case| needs_person && !case.paged) else { return Ok(()) };
         let text = case.page_text();
         let (service, services) = (case.incident.service.clone(), case.incident.services.clone());
-        if !are_known_to_people(&self.ports.bus, &service.cluster, &services).await? {
+        if !has_open_page(&self.ports.bus, &service.cluster, &services).await? {
             // Receivers treat pages with the same key as one page.
             self.ports.notifier.notify(&format!("{id}|{service}"), &text).await?;
         }
@@ -431,15 +426,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             self.acts.push(ChangeEvent { service: action.service.clone(), kind: ChangeKind::Picket, at: now, what: action.sentence() });
         }
         self.acts.retain(|act| now.since_ms(act.at) < ACTS_KEPT_MS);
-        entries.iter().for_each(|entry| self.denials.hear(entry));
+        entries.iter().for_each(|entry| self.denials.record(entry));
         let kind = self.profile.kind;
         for entry in entries.into_iter().filter(|e| e.proposal.agent == kind) {
-            self.take_news(&entry, now, status).await?;
+            self.handle_entry(&entry, now, status).await?;
         }
         Ok(())
     }
 
-    async fn take_news(&mut self, entry: &LedgerEntry, now: Timestamp, status: &CoordinatorStatus) -> PortResult<()> {
+    async fn handle_entry(&mut self, entry: &LedgerEntry, now: Timestamp, status: &CoordinatorStatus) -> PortResult<()> {
         let id = entry.proposal.incident.clone();
         if entry.state == EntryState::Approved {
             return self.refresh(entry, now, status).await;
@@ -450,12 +445,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
         let attempts_max = self.settings.attempts_max;
         if let Some(case) = self.cases.get_mut(&id) {
-            case.take_state(entry, now, attempts_max);
+            case.apply_entry(entry, now, attempts_max);
         }
         if let Some(one) = self.cases.get(&id).and_then(|case| post_mortem(case, entry, now)) {
             self.experience.write(&self.ports.bus, &entry.id, one).await?;
         }
-        self.tell(&id, now).await
+        self.publish_and_page(&id, now).await
     }
 
     /// Refreshes an approved entry if the symptoms of its incident last, and withdraws it if they are over.
@@ -464,7 +459,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     /// would not learn why it was not carried out.
     async fn refresh(&mut self, entry: &LedgerEntry, now: Timestamp, status: &CoordinatorStatus) -> PortResult<()> {
         let action = entry.work.action();
-        let command = match is_still_there(&self.cases, &entry.proposal) {
+        let command = match is_incident_open(&self.cases, &entry.proposal) {
             None => return Ok(()),
             Some(true) => {
                 let evidence_echo = self.evidence_echo(action, status, now);

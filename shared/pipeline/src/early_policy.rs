@@ -9,7 +9,6 @@ use picket_core::time::Timestamp;
 /// Checks the hard limits against the facts that the agent knows, without reservations of other actions.
 #[derive(Clone, Debug, Default)]
 pub struct EarlyPolicy {
-    /// The limits.
     pub rules: LimitRules,
 }
 
@@ -62,12 +61,12 @@ mod tests {
     }
 
     #[test]
-    fn a_protected_service_is_refused_before_anybody_is_asked() {
+    fn rejects_protected_service() {
         assert_eq!(asked(ServiceId::new("east", "shop", "cart")), [LimitRule::Protected]);
     }
 
     #[test]
-    fn a_workload_of_another_kind_is_not_taken_for_the_deployment_of_its_name() {
+    fn rejects_other_kind_with_same_name() {
         assert_eq!(asked(ServiceId::of_workload("east", "shop", "StatefulSet", "cart")), [LimitRule::NotAllowed]);
     }
 }

@@ -1,4 +1,4 @@
-//! Finds calls between services in spans, flows and the measures of calls.
+//! Finds calls between services in spans, flows and request metrics.
 
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
@@ -9,26 +9,26 @@ use std::collections::{HashMap, VecDeque};
 /// Joins the two sides of a call, whichever arrives first.
 #[derive(Debug, Default)]
 pub struct EdgeFinder {
-    /// Client spans by their id: who calls.
-    callers: Waiting,
-    /// Server spans by their parent's id: who was called.
-    callees: Waiting,
-    /// The last totals of flows that are sent as such.
+    /// Callers, by the id of their client span.
+    callers: PendingSpans,
+    /// Callees, by the parent id of their server span.
+    callees: PendingSpans,
+    /// The last values of cumulative flow counters.
     totals: HashMap<(ServiceId, ServiceId), f64>,
 }
 
-/// Spans of each side that wait for the other; beyond it the oldest is forgotten.
+/// Maximum number of spans per side. The oldest are dropped first.
 const SPANS_MAX: usize = 50_000;
-/// Pairs of services whose totals are kept; beyond it all are taken up anew.
+/// Maximum number of flow counters. All are cleared when it is reached.
 const TOTALS_MAX: usize = 50_000;
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct PendingSpans {
     services: HashMap<String, ServiceId>,
     order: VecDeque<String>,
 }
 
-impl Waiting {
+impl PendingSpans {
     fn insert(&mut self, span: &str, service: &ServiceId) {
         if self.services.insert(span.to_owned(), service.clone()).is_none() {
             self.order.push_back(span.to_owned());
@@ -42,7 +42,7 @@ impl Waiting {
 }
 
 impl EdgeFinder {
-    /// Adds to the graph whatever calls this signal completes or tells of. `detector` says whose signal it is.
+    /// Adds the calls that this signal reports or completes to the graph. `detector` maps the signal to a service.
     pub fn observe(&mut self, signal: &Signal, graph: &mut ServiceGraph, detector: &Detector) {
         if let Signal::Span(span) = signal
             && let Ok(service) = detector.resolve(&span.resource)
@@ -50,14 +50,14 @@ impl EdgeFinder {
             self.observe_span(span, &service, graph);
         }
         if let Some((caller, callee)) = detector.call_of(signal)
-            && self.is_news(signal, &caller, &callee)
+            && self.is_new(signal, &caller, &callee)
         {
             graph.observe_call(&caller, &callee, signal.at(), 1);
         }
     }
 
-    /// A total that has not grown tells of no call since the point before.
-    fn is_news(&mut self, signal: &Signal, caller: &ServiceId, callee: &ServiceId) -> bool {
+    /// Returns false for an unchanged flow counter, which means that there was no call.
+    fn is_new(&mut self, signal: &Signal, caller: &ServiceId, callee: &ServiceId) -> bool {
         let Signal::Flow(NetworkFlow { bytes, total_since: Some(_), .. }) = signal else { return true };
         if self.totals.len() >= TOTALS_MAX {
             self.totals.clear();
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_two_sides_of_a_call_meet_in_any_order() {
+    fn joins_spans_in_any_order() {
         for client_first in [true, false] {
             let (mut finder, mut graph) = (EdgeFinder::default(), ServiceGraph::default());
             let detector = Detector::new(DetectionSettings::default());
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_total_of_a_flow_is_a_call_when_it_grows() {
+    fn growing_flow_counter_counts_as_call() {
         let detector = Detector::new(DetectionSettings::default());
         let (mut finder, mut graph) = (EdgeFinder::default(), ServiceGraph::default());
         let id = |name| ServiceId::new("c", "n", name);

@@ -26,34 +26,34 @@ pub struct Intake {
 /// Decides when to update the baselines while old telemetry is read: once per interval of the telemetry's own time, however fast it
 /// arrives. Each update adds one point to the baselines.
 #[derive(Debug)]
-pub struct Past {
+pub struct BacklogTicker {
     tick_ms: i64,
     now: Timestamp,
-    looked: Option<Timestamp>,
+    last_tick: Option<Timestamp>,
     newest: Option<Timestamp>,
 }
 
-impl Past {
-    /// Starts from `looked`, the time of the last update of the baselines.
+impl BacklogTicker {
+    /// Starts from `last_tick`, the time of the last update of the baselines.
     #[must_use]
-    pub const fn new(looked: Option<Timestamp>, tick_ms: i64, now: Timestamp) -> Self {
-        Self { tick_ms, now, looked, newest: None }
+    pub const fn new(last_tick: Option<Timestamp>, tick_ms: i64, now: Timestamp) -> Self {
+        Self { tick_ms, now, last_tick, newest: None }
     }
 
     /// Takes the time of the next signal. Returns the time for which the caller must update the baselines before it processes that signal.
-    pub fn passes(&mut self, at: Timestamp) -> Option<Timestamp> {
+    pub fn advance(&mut self, at: Timestamp) -> Option<Timestamp> {
         if at > self.now || self.newest.is_some_and(|newest| at <= newest) {
             return None;
         }
         let over = self.newest.replace(at)?;
-        let is_due = self.looked.is_none_or(|looked| over.since_ms(looked) >= self.tick_ms);
-        is_due.then(|| *self.looked.insert(over))
+        let is_due = self.last_tick.is_none_or(|last_tick| over.since_ms(last_tick) >= self.tick_ms);
+        is_due.then(|| *self.last_tick.insert(over))
     }
 
     /// Returns the time of the last update of the baselines.
     #[must_use]
-    pub const fn looked(&self) -> Option<Timestamp> {
-        self.looked
+    pub const fn last_tick(&self) -> Option<Timestamp> {
+        self.last_tick
     }
 }
 
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silence_is_a_gap_only_where_something_is_measured() {
+    async fn silence_is_a_gap_only_with_metrics() {
         let (bus, hour) = (InMemoryBus::default(), Timestamp(3_600_000));
         let mut intake = Intake::new("test", &"east".into(), false);
         intake.drain(&bus, |_| ()).await.unwrap();
@@ -149,7 +149,7 @@ mod tests {
             LogRecord { resource: Resource::default(), at: Timestamp(0), severity: 17, body: String::new(), attributes: BTreeMap::new() };
         publish(&bus, SignalKind::Logs, Signal::Log(alert)).await;
         assert_eq!(intake.drain(&bus, |_| ()).await.unwrap(), 1);
-        assert!(!intake.is_live(hour, 20_000), "more of the past may follow");
+        assert!(!intake.is_live(hour, 20_000), "more backlog may follow");
         assert_eq!(intake.drain(&bus, |_| ()).await.unwrap(), 0);
         assert!(intake.is_live(hour, 20_000));
         let point = MetricPoint {
@@ -167,14 +167,14 @@ mod tests {
     }
 
     #[test]
-    fn each_interval_of_the_past_is_looked_at_once() {
+    fn backlog_ticks_once_per_interval() {
         let looks = |times_s: &[i64]| {
-            let mut past = Past::new(None, 5_000, Timestamp(100_000));
-            times_s.iter().filter_map(|at| past.passes(Timestamp(at * 1_000))).map(|at| at.0 / 1_000).collect::<Vec<_>>()
+            let mut backlog = BacklogTicker::new(None, 5_000, Timestamp(100_000));
+            times_s.iter().filter_map(|at| backlog.advance(Timestamp(at * 1_000))).map(|at| at.0 / 1_000).collect::<Vec<_>>()
         };
         assert_eq!(looks(&[10, 10, 40, 40, 70, 70]), [10, 40], "the last is still coming in");
         assert_eq!(looks(&[10, 11, 12, 13, 14, 15, 16, 17]), [10, 15]);
-        assert_eq!(looks(&[10, 40, 20, 41, 45]), [10, 40], "what is late belongs to the past that was looked at");
-        assert_eq!(looks(&[10, 4_000, 20]), [10], "a stamp from the future is no progress");
+        assert_eq!(looks(&[10, 40, 20, 41, 45]), [10, 40], "late signals cause no tick");
+        assert_eq!(looks(&[10, 4_000, 20]), [10], "future timestamps are ignored");
     }
 }

@@ -1,4 +1,4 @@
-//! The stages in order: what an agent, an observer and an actuator do in one step. The only caller of ports.
+//! Implements one step of an agent, an observer and an actuator. This crate is the only caller of ports.
 //!
 //! Architecture invariant: no stage reads a clock or waits. A role (or the evaluation, on virtual time) calls `step(now)`.
 

@@ -1,17 +1,17 @@
 //! The observer maintains the service graph, posts facts and grades actions. It is deterministic, read-only and uses no model.
 
-mod by_others;
-mod first_look;
+mod foreign_changes;
+mod first_scan;
 mod names;
 mod paging;
 mod problems;
 mod published;
 
 use crate::edges::EdgeFinder;
-use crate::intake::{Intake, Past};
-use crate::monitor::{Health, Look, Watch};
+use crate::intake::{Intake, BacklogTicker};
+use crate::monitor::{Health, Sample, Watch};
 use crate::topics::{self, PublishedFacts};
-use by_others::{ByOthers, WISHES_MAX};
+use foreign_changes::{ForeignChanges, PROPOSALS_MAX};
 use names::PublishedNames;
 use picket_core::action::{Digest, Remediation};
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -28,7 +28,7 @@ use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
 use picket_detection::{DetectionSettings, Detector};
 use problems::ProblemIncidents;
-use published::Published;
+use published::ServicePublisher;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The settings of an observer.
@@ -42,11 +42,10 @@ pub struct ObserverSettings {
     pub facts_period_ms: i64,
     /// Event time between two publications of the graph. An edge without calls is removed after twenty of them.
     pub graph_refresh_ms: i64,
-    /// Event time between two looks at the baselines.
+    /// Event time between two updates of the baselines.
     pub tick_ms: i64,
     /// How long an action is watched.
     pub monitor_window_ms: i64,
-    /// Settings of the baselines.
     pub detection: DetectionSettings,
 }
 
@@ -92,7 +91,7 @@ pub struct Observer<B, C, R> {
     active: Vec<Anomaly>,
     epoch: Option<u64>,
     /// Whether another observer has taken over. This one is on standby until the other one stops posting facts.
-    deposed: bool,
+    is_standby: bool,
     seq: u64,
     revision: u64,
     watches: BTreeMap<EntryId, (ServiceId, Watch)>,
@@ -101,12 +100,12 @@ pub struct Observer<B, C, R> {
     /// Whether pods of the target were missing or not ready when the action was permitted.
     lacked_pods: BTreeMap<EntryId, Option<bool>>,
     /// Actions that the last round found in the ledger and that are not watched yet.
-    heard: Vec<LedgerEntry>,
+    pending_watches: Vec<LedgerEntry>,
     grades: Vec<(EntryId, Outcome)>,
-    by_others: ByOthers,
+    foreign_changes: ForeignChanges,
     /// The last facts that the coordinator accepted.
     posted: Option<ClusterFacts>,
-    published: Published,
+    published: ServicePublisher,
     /// The targets of open and recent actions, with the time at which they were last open.
     targets: BTreeMap<ServiceId, Timestamp>,
     facts_at: Option<Timestamp>,
@@ -138,17 +137,17 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             graph: ServiceGraph::default(),
             active: Vec::new(),
             epoch: None,
-            deposed: false,
+            is_standby: false,
             seq: 0,
             revision: 0,
             watches: BTreeMap::new(),
             settled: BTreeSet::new(),
             lacked_pods: BTreeMap::new(),
-            heard: Vec::new(),
+            pending_watches: Vec::new(),
             grades: Vec::new(),
-            by_others: ByOthers::default(),
+            foreign_changes: ForeignChanges::default(),
             posted: None,
-            published: Published::default(),
+            published: ServicePublisher::default(),
             targets: BTreeMap::new(),
             facts_at: None,
             graph_at: None,
@@ -170,35 +169,35 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         let epoch = match self.epoch {
             Some(epoch) => epoch,
-            None if self.deposed && !self.is_needed().await? => return self.take_telemetry(now).await,
+            None if self.is_standby && !self.is_needed().await? => return self.ingest_telemetry(now).await,
             None => self.register(now).await?,
         };
         // The watch starts now and not at the beginning of the round that found the action, because that round may have taken long.
-        for entry in std::mem::take(&mut self.heard) {
+        for entry in std::mem::take(&mut self.pending_watches) {
             // The watch of a change in a git repository starts with its delivery. The coordinator limits the time for that.
             match self.has_arrived(&entry).await {
                 Ok(true) => self.watch(&entry, now),
-                Ok(false) => self.heard.push(entry),
+                Ok(false) => self.pending_watches.push(entry),
                 Err(error) => {
-                    tracing::warn!(entry = %entry.id, %error, "whether it has been delivered cannot be seen now");
-                    self.heard.push(entry);
+                    tracing::warn!(entry = %entry.id, %error, "failed to check whether the change was delivered");
+                    self.pending_watches.push(entry);
                 }
             }
         }
-        self.take_telemetry(now).await?;
+        self.ingest_telemetry(now).await?;
         if due(&mut self.facts_at, now, self.settings.facts_period_ms) {
             self.post_facts(epoch).await?;
         }
         if due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
             self.publish_graph(now).await?;
         }
-        self.tell_of_the_cluster(now).await?;
+        self.publish_cluster_state(now).await?;
         self.follow_ledger(now).await?;
         self.send_grades(epoch).await
     }
 
     /// Publishes the incidents, names and metrics that come from the cluster's API.
-    async fn tell_of_the_cluster(&mut self, now: Timestamp) -> PortResult<()> {
+    async fn publish_cluster_state(&mut self, now: Timestamp) -> PortResult<()> {
         if due(&mut self.problems_at, now, PROBLEMS_EVERY_MS)
             && let Some(found) = self.reader.problems(now).await
         {
@@ -232,7 +231,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let id = format!("register-observer-{}-{}", self.settings.cluster, now.0);
         match self.coordinator.submit(id.into(), Command::Register).await? {
             Answer::Epoch { epoch } => {
-                (self.epoch, self.deposed) = (Some(epoch), false);
+                (self.epoch, self.is_standby) = (Some(epoch), false);
                 Ok(epoch)
             }
             other => Err(PortError::Refused { what: "register".into(), why: format!("{other:?}") }),
@@ -245,38 +244,38 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Ok(ages_ms.get(&self.settings.cluster).is_none_or(|age_ms| *age_ms > READINGS_MISSED * self.settings.facts_period_ms))
     }
 
-    async fn take_telemetry(&mut self, now: Timestamp) -> PortResult<()> {
+    async fn ingest_telemetry(&mut self, now: Timestamp) -> PortResult<()> {
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
         let is_past = !self.intake.is_live(now, TELEMETRY_FRESH_MS);
-        let mut past = is_past.then(|| Past::new(self.tick_at, self.settings.tick_ms, now));
+        let mut backlog = is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
         let taken = self
             .intake
             .drain(&self.bus, |signal| {
                 let at = Some(signal.at());
                 let is_of_container = matches!(signal, Signal::Metric(point) if point.name == "container.memory.working_set");
-                let is_news = at > *newest || (is_of_container && at > *newest_of_container);
-                if is_news && !signal.resource().attributes.contains_key(SignalBatch::SOURCE) {
+                let is_new = at > *newest || (is_of_container && at > *newest_of_container);
+                if is_new && !signal.resource().attributes.contains_key(SignalBatch::SOURCE) {
                     *newest = (*newest).max(at);
                     if is_of_container {
                         *newest_of_container = (*newest_of_container).max(at);
                     }
                 }
-                if let Some(at) = past.as_mut().and_then(|past| past.passes(signal.at())) {
+                if let Some(at) = backlog.as_mut().and_then(|backlog| backlog.advance(signal.at())) {
                     detector.tick(at);
                 }
                 detector.observe(signal);
                 edges.observe(signal, graph, detector);
             })
             .await?;
-        self.tick_at = past.and_then(|past| past.looked()).or(self.tick_at);
+        self.tick_at = backlog.and_then(|backlog| backlog.last_tick()).or(self.tick_at);
         if taken == 0 {
             return Ok(());
         }
         let data_now = self.intake.newest().map_or(now, |newest| newest.min(now));
         if due(&mut self.tick_at, data_now, self.settings.tick_ms) {
             self.active = self.detector.tick(data_now);
-            self.look(self.detector.seen_until(data_now));
+            self.record_samples(self.detector.seen_until(data_now));
             let freshness = Freshness { at: data_now };
             self.bus.put(&Freshness::topic(&self.settings.cluster), json(&freshness)).await?;
         }
@@ -284,7 +283,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 
     /// Records the current health of each watched target, its callers and its peers.
-    fn look(&mut self, at: Timestamp) {
+    fn record_samples(&mut self, at: Timestamp) {
         let acted_on: BTreeSet<_> = self.watches.values().map(|(service, _)| service.clone()).collect();
         let posted = self.posted.as_ref();
         for (service, watch) in self.watches.values_mut() {
@@ -292,7 +291,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let callers = watch.before.callers.keys().map(|of| (of.clone(), health(of))).collect();
             // A service with an action of its own is no longer suitable for comparison.
             let peers = watch.before.peers.keys().filter(|of| !acted_on.contains(*of)).map(|of| (of.clone(), health(of))).collect();
-            watch.after.push(Look { target: health(service), callers, peers, lacks_pods: lacks_pods(posted, service) });
+            watch.after.push(Sample { target: health(service), callers, peers, lacks_pods: lacks_pods(posted, service) });
         }
     }
 
@@ -302,7 +301,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         // The reservations are read first too. An action that is claimed meanwhile may then be counted twice, but a released one is never
         // missed.
         let open = self.coordinator.entries(0).await?;
-        let reserved = open.iter().filter(|e| e.holds_budget()).map(explained).collect();
+        let reserved = open.iter().filter(|e| e.holds_budget()).map(expected_unready_pods).collect();
         self.targets.retain(|_, open_at| echo.since_ms(*open_at) < TARGET_AFTER_MS);
         let of_cluster = open.iter().map(|e| &e.work.action().service).filter(|service| service.cluster == self.settings.cluster);
         self.targets.extend(of_cluster.map(|service| (service.clone(), echo)));
@@ -313,7 +312,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let mut services = BTreeMap::new();
         for (id, facts, sizes) in read {
             self.graph.observe_service(&id);
-            self.by_others.read(&id, &sizes, echo);
+            self.foreign_changes.read(&id, &sizes, echo);
             services.insert(id.clone(), self.complete(&id, facts));
             readings.insert(id, sizes);
         }
@@ -363,7 +362,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     async fn post_whole(&mut self, facts: &ClusterFacts) -> PortResult<()> {
         match self.submit_facts("", Command::PostFacts { facts: Box::new(facts.clone()) }).await? {
             Answer::Refused { violations } => {
-                (self.epoch, self.deposed) = (None, true);
+                (self.epoch, self.is_standby) = (None, true);
                 Err(PortError::Refused { what: "facts".into(), why: format!("{violations:?}") })
             }
             _ => Ok(()),
@@ -393,8 +392,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         facts.namespaces_touched = touched.into_iter().collect();
         let (_, errors) = service_level(&self.detector, id);
         // Service level objectives that users define take precedence over the estimate from the error ratio.
-        let told = self.tick_at.and_then(|now| self.detector.burn_rate(id, now));
-        facts.error_budget_burn = told.unwrap_or_else(|| errors.map_or(0.0, |(now, _)| now / ERROR_BUDGET));
+        let configured = self.tick_at.and_then(|now| self.detector.burn_rate(id, now));
+        facts.error_budget_burn = configured.unwrap_or_else(|| errors.map_or(0.0, |(now, _)| now / ERROR_BUDGET));
         facts
     }
 
@@ -406,13 +405,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     async fn follow_ledger(&mut self, now: Timestamp) -> PortResult<()> {
         let page = self.coordinator.watch(self.revision, 0).await?;
         let entries = if page.compacted || self.revision == 0 {
-            self.coordinator.entries(WISHES_MAX).await?
+            self.coordinator.entries(PROPOSALS_MAX).await?
         } else {
             page.changes.into_iter().map(|c| c.entry).collect()
         };
         self.revision = page.revision;
         for entry in entries {
-            self.note(entry);
+            self.apply_entry(entry);
         }
         // Actions are graded by metrics from the time after them, which may arrive late.
         let seen = self.detector.seen_until(now);
@@ -443,16 +442,16 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Ok(())
     }
 
-    fn note(&mut self, entry: LedgerEntry) {
+    fn apply_entry(&mut self, entry: LedgerEntry) {
         if entry.work.action().service.cluster != self.settings.cluster {
             return;
         }
-        self.by_others.note(&entry);
-        self.heard.retain(|known| known.id != entry.id);
+        self.foreign_changes.apply_entry(&entry);
+        self.pending_watches.retain(|known| known.id != entry.id);
         let is_settled =
             entry.state == EntryState::Settled && entry.child.is_none() && !matches!(entry.outcome, Some(Outcome::Regressed { .. }));
         match entry.state {
-            EntryState::Observing => self.heard.push(entry),
+            EntryState::Observing => self.pending_watches.push(entry),
             EntryState::Permitted => {
                 let lacked = lacks_pods(self.posted.as_ref(), &entry.work.action().service);
                 self.lacked_pods.insert(entry.id, lacked);
@@ -476,7 +475,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let at = self.detector.seen_until(now);
             let health = |of: &ServiceId| health(&self.detector, &self.active, of, at);
             let acted_on: BTreeSet<_> = self.watches.values().map(|(service, _)| service.clone()).collect();
-            let before = Look {
+            let before = Sample {
                 target: health(service),
                 callers: callers(&self.graph, service).into_iter().map(|of| (of.clone(), health(&of))).collect(),
                 peers: peers(&self.graph, service, &acted_on).into_iter().map(|of| (of.clone(), health(&of))).collect(),
@@ -502,11 +501,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             self.coordinator.submit(format!("grade-{entry}-{epoch}{late}").into(), command).await?;
             self.grades.remove(0);
         }
-        while let Some((entry, evidence)) = self.by_others.first().cloned() {
+        while let Some((entry, evidence)) = self.foreign_changes.first().cloned() {
             let id = format!("foreign-{entry}-{epoch}");
             let command = Command::ForeignEvidence { entry, observer_epoch: epoch, evidence: Box::new(evidence) };
             self.coordinator.submit(id.into(), command).await?;
-            self.by_others.told();
+            self.foreign_changes.mark_submitted();
         }
         Ok(())
     }
@@ -534,7 +533,7 @@ fn peers(graph: &ServiceGraph, service: &ServiceId, acted_on: &BTreeSet<ServiceI
 }
 
 /// Returns the number of pods that may be not ready because of the action: those that it takes down and those that it adds.
-fn explained(entry: &LedgerEntry) -> (EntryId, u32) {
+fn expected_unready_pods(entry: &LedgerEntry) -> (EntryId, u32) {
     let added = match entry.work.action().remediation {
         Remediation::Scale { replicas, from } => replicas.abs_diff(from),
         _ => 0,

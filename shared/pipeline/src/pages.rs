@@ -73,8 +73,8 @@ impl ProblemPage {
     /// # Errors
     /// Returns an error if the bus is unavailable.
     pub async fn of_cluster<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
-        let words = bus.latest(&Self::topics(cluster), 0).await?;
-        Ok(words.iter().filter_map(|word| serde_json::from_slice(&word.value).ok()).collect())
+        let values = bus.latest(&Self::topics(cluster), 0).await?;
+        Ok(values.iter().filter_map(|value| serde_json::from_slice(&value.value).ok()).collect())
     }
 
     /// Returns the open pages of a cluster that still have to be sent to `mesh.page_url`.
@@ -86,7 +86,7 @@ impl ProblemPage {
         pages.retain(|page| page.over_at.is_none() && !page.sent_by_agent);
         if !pages.is_empty() {
             let sent = bus.latest(&sent_topics(cluster), 0).await?;
-            pages.retain(|page| !sent.iter().any(|word| word.value == page.key().into_bytes()));
+            pages.retain(|page| !sent.iter().any(|value| value.value == page.key().into_bytes()));
         }
         Ok(pages)
     }
@@ -107,7 +107,7 @@ fn sent_topics(cluster: &ClusterName) -> String {
 }
 
 /// Returns whether a page about one of these workloads is open that no agent has sent. An agent then sends no page of its own.
-pub(crate) async fn are_known_to_people<B: Bus>(bus: &B, cluster: &ClusterName, workloads: &[ServiceId]) -> PortResult<bool> {
+pub(crate) async fn has_open_page<B: Bus>(bus: &B, cluster: &ClusterName, workloads: &[ServiceId]) -> PortResult<bool> {
     let pages = ProblemPage::of_cluster(bus, cluster).await?;
     Ok(pages.iter().any(|page| page.over_at.is_none() && !page.sent_by_agent && workloads.contains(&page.workload)))
 }

@@ -20,9 +20,9 @@ pub fn facts(cluster: &ClusterName) -> String {
     format!("facts.{}", clean_token(cluster.as_str()))
 }
 
-/// Returns the topic for the time of the first look at a cluster's problems; value: a [`picket_core::time::Timestamp`].
+/// Returns the topic for the time of the first scan at a cluster's problems; value: a [`picket_core::time::Timestamp`].
 #[must_use]
-pub fn first_look(cluster: &ClusterName) -> String {
+pub fn first_scan(cluster: &ClusterName) -> String {
     format!("first-look.{}", clean_token(cluster.as_str()))
 }
 
@@ -67,7 +67,6 @@ pub struct PublishedFacts {
 /// The observer publishes this for the agents when a service has changed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PublishedService {
-    /// The service.
     pub service: ServiceId,
     /// The facts; `None` if the service no longer exists.
     pub facts: Option<ServiceFacts>,

@@ -21,7 +21,7 @@ pub fn problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = P
             Some(left_ms) if is_late => {
                 let left =
                     if left_ms < 48 * HOUR_MS { format!("{} h", left_ms / HOUR_MS) } else { format!("{} days", left_ms / 24 / HOUR_MS) };
-                (format!("The certificate ends in {left} and was not renewed"), Impact::AtRisk, certificate.renews.unwrap_or_default())
+                (format!("The certificate expires in {left} and was not renewed"), Impact::AtRisk, certificate.renews.unwrap_or_default())
             }
             _ if certificate.ready.holds == Some(false) && now.since_ms(not_ready_since) > ISSUING_MS => {
                 ("The certificate is not issued".to_owned(), Impact::Down, not_ready_since)

@@ -1,6 +1,6 @@
 //! Problems of Jobs, and of the CronJobs that start them.
 
-use super::pod::{Around, trouble};
+use super::pod::{PodContext, check_pod};
 use super::warnings::Warnings;
 use super::workload::sentence;
 use super::{ContainerLog, Impact, Problem, Reason, with_reason};
@@ -11,7 +11,7 @@ use crate::{Kind, Subject};
 use picket_core::time::Timestamp;
 
 /// An older failure is not a current problem.
-const FAILED_LATELY_MS: i64 = 24 * 60 * 60_000;
+const RECENT_FAILURE_MS: i64 = 24 * 60 * 60_000;
 /// Number of failed attempts from which a Job that still retries is reported.
 const FAILURES_MIN: u32 = 2;
 
@@ -28,18 +28,18 @@ pub fn problem(workload: &Subject, group: &Group<'_>, inventory: &Inventory, war
     }
     if has_given_up || job.failed >= FAILURES_MIN {
         let since = if has_given_up { job.given_up.since } else { Some(job.created) }.unwrap_or(job.created);
-        if now.since_ms(since) > FAILED_LATELY_MS || has_succeeded_after(workload, inventory, since) {
+        if now.since_ms(since) > RECENT_FAILURE_MS || has_succeeded_after(workload, inventory, since) {
             return None;
         }
         let (how, log) = last_failure(&workload.namespace, &own).unwrap_or((job.given_up.message.clone(), None));
-        let state = if has_given_up { "was given up" } else { "keeps failing" };
+        let state = if has_given_up { "gave up" } else { "keeps failing" };
         let what = with_reason(format!("Job {} {state} after {} failed pods", key.1, job.failed.max(1)), &how);
-        let next = format!("Read its last lines: kubectl -n {} logs job/{}", workload.namespace, key.1);
+        let next = format!("Check its logs: kubectl -n {} logs job/{}", workload.namespace, key.1);
         let impact = if has_given_up { Impact::Down } else { Impact::Degraded };
         return found(Reason::JobFailed, impact, &what, next, since, log);
     }
-    let around = Around { inventory, warnings, namespace: &workload.namespace, is_enough: false, now };
-    let stuck = own.iter().filter(|pod| !pod.is_finished()).filter_map(|pod| trouble(pod, &around)).min_by_key(|trouble| trouble.reason)?;
+    let context = PodContext { inventory, warnings, namespace: &workload.namespace, has_enough_pods: false, now };
+    let stuck = own.iter().filter(|pod| !pod.is_finished()).filter_map(|pod| check_pod(pod, &context)).min_by_key(|finding| finding.reason)?;
     let next = format!("See its events: kubectl -n {} describe pod {}", workload.namespace, stuck.pod.name);
     found(stuck.reason, Impact::Down, &format!("Job {}: {}", key.1, stuck.what), next, stuck.since, None)
 }

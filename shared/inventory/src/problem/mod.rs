@@ -79,7 +79,7 @@ pub enum Reason {
     FailedSetup,
     /// A container exceeded its memory limit.
     OutOfMemory,
-    /// A container keeps ending.
+    /// A container exits repeatedly.
     CrashLoop,
     /// A Job failed.
     JobFailed,
@@ -87,7 +87,7 @@ pub enum Reason {
     Evicted,
     /// Containers run, but are not ready.
     Unhealthy,
-    /// A deleted pod does not end.
+    /// A deleted pod does not terminate.
     Terminating,
     /// A rollout makes no progress.
     RolloutStuck,

@@ -20,16 +20,16 @@ const STARTING_MS: i64 = 60_000;
 const STARTING_BESIDE_OTHERS_MS: i64 = 5 * 60_000;
 /// A crash within this time is recent. Kubernetes waits up to five minutes between restarts, and a
 /// container may run for a while before it ends.
-const CRASHED_LATELY_MS: i64 = 10 * 60_000;
-/// Number of restarts from which a crash is no accident.
+const RECENT_CRASH_MS: i64 = 10 * 60_000;
+/// Number of restarts that counts as a crash loop.
 const CRASHES_MIN: u32 = 3;
-/// A failure that happened longer ago has no effect any more.
-const OVER_MS: i64 = 60 * 60_000;
+/// Failures older than this are ignored.
+const EXPIRY_MS: i64 = 60 * 60_000;
 /// Additional time after the grace period in which a deleted pod must end.
-const ENDING_MS: i64 = 5 * 60_000;
+const TERMINATION_MS: i64 = 5 * 60_000;
 
 /// The problem of one pod.
-pub struct Trouble<'a> {
+pub struct PodProblem<'a> {
     pub reason: Reason,
     pub pod: &'a Pod,
     pub container: Option<&'a Container>,
@@ -39,32 +39,32 @@ pub struct Trouble<'a> {
 }
 
 /// Information that is needed in addition to the pod itself.
-pub struct Around<'a> {
+pub struct PodContext<'a> {
     pub inventory: &'a Inventory,
     pub warnings: &'a Warnings<'a>,
     pub namespace: &'a str,
     /// True if the pod's workload has enough available pods.
-    pub is_enough: bool,
+    pub has_enough_pods: bool,
     pub now: Timestamp,
 }
 
 /// Returns the problem of a pod. `None` if it works, or starts or ends normally.
-pub fn trouble<'a>(pod: &'a Pod, around: &Around<'_>) -> Option<Trouble<'a>> {
-    let found = |reason, container, what: String, since| Some(Trouble { reason, pod, container, what, since });
-    let age_ms = |since: Timestamp| around.now.since_ms(since);
-    if let Some(gone_by) = pod.gone_by {
-        return if age_ms(gone_by) > ENDING_MS {
-            found(Reason::Terminating, None, "deleted, and still there after its grace period".into(), gone_by)
+pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
+    let found = |reason, container, what: String, since| Some(PodProblem { reason, pod, container, what, since });
+    let age_ms = |since: Timestamp| context.now.since_ms(since);
+    if let Some(deletion_deadline) = pod.deletion_deadline {
+        return if age_ms(deletion_deadline) > TERMINATION_MS {
+            found(Reason::Terminating, None, "deleted, and still there after its grace period".into(), deletion_deadline)
         } else {
             None
         };
     }
     match pod.phase.as_str() {
         "Succeeded" => return None,
-        "Failed" => return failed(pod).filter(|trouble| age_ms(trouble.since) < OVER_MS),
+        "Failed" => return failed(pod).filter(|finding| age_ms(finding.since) < EXPIRY_MS),
         _ => {}
     }
-    if let Some(node) = around.inventory.nodes.get(&(String::new(), pod.node.clone()))
+    if let Some(node) = context.inventory.nodes.get(&(String::new(), pod.node.clone()))
         && node.ready.holds != Some(true)
         && pod.ready.holds != Some(true)
     {
@@ -77,22 +77,22 @@ pub fn trouble<'a>(pod: &'a Pod, around: &Around<'_>) -> Option<Trouble<'a>> {
     }
     if pod.scheduled.holds == Some(false) {
         let since = pod.scheduled.since.unwrap_or(pod.created);
-        return if age_ms(since) < SCHEDULING_MS { None } else { unscheduled(pod, around, since) };
+        return if age_ms(since) < SCHEDULING_MS { None } else { unscheduled(pod, context, since) };
     }
-    if let Some(trouble) = pod.containers.iter().filter_map(|container| of_container(pod, container, around)).min_by_key(|t| t.reason) {
-        return Some(trouble);
+    if let Some(finding) = pod.containers.iter().filter_map(|container| of_container(pod, container, context)).min_by_key(|t| t.reason) {
+        return Some(finding);
     }
     if pod.is_ready() {
         return None;
     }
-    not_ready(pod, around)
+    not_ready(pod, context)
 }
 
-fn failed(pod: &Pod) -> Option<Trouble<'_>> {
+fn failed(pod: &Pod) -> Option<PodProblem<'_>> {
     let since = pod.ready.since.unwrap_or(pod.created);
     if pod.reason == "Evicted" {
         let what = with_reason("evicted".into(), &pod.message);
-        return Some(Trouble { reason: Reason::Evicted, pod, container: None, what, since });
+        return Some(PodProblem { reason: Reason::Evicted, pod, container: None, what, since });
     }
     let ended = |container: &'_ Container| match &container.state {
         State::Terminated(ended) if ended.exit_code != 0 => Some(ended.clone()),
@@ -100,18 +100,18 @@ fn failed(pod: &Pod) -> Option<Trouble<'_>> {
     };
     let (container, how) = pod.containers.iter().find_map(|container| Some((container, ended(container)?)))?;
     let (reason, what) = crashed(container, &how);
-    Some(Trouble { reason, pod, container: Some(container), what, since: how.at.unwrap_or(since) })
+    Some(PodProblem { reason, pod, container: Some(container), what, since: how.at.unwrap_or(since) })
 }
 
-fn unscheduled<'a>(pod: &'a Pod, around: &Around<'_>, since: Timestamp) -> Option<Trouble<'a>> {
+fn unscheduled<'a>(pod: &'a Pod, context: &PodContext<'_>, since: Timestamp) -> Option<PodProblem<'a>> {
     let unbound = pod.claims.iter().find(|claim| {
-        let claim = around.inventory.claims.get(&(around.namespace.to_owned(), (*claim).clone()));
+        let claim = context.inventory.claims.get(&(context.namespace.to_owned(), (*claim).clone()));
         claim.is_some_and(|claim| claim.phase != "Bound")
     });
     let (reason, what) = match unbound {
         Some(claim) => {
-            let key = (around.namespace.to_owned(), claim.clone());
-            let why = around
+            let key = (context.namespace.to_owned(), claim.clone());
+            let why = context
                 .warnings
                 .about("PersistentVolumeClaim", &key, &[])
                 .map_or(pod.scheduled.message.as_str(), |event| event.message.as_str());
@@ -119,20 +119,20 @@ fn unscheduled<'a>(pod: &'a Pod, around: &Around<'_>, since: Timestamp) -> Optio
         }
         None => (Reason::FailedScheduling, with_reason("no node fits".into(), &pod.scheduled.message)),
     };
-    Some(Trouble { reason, pod, container: None, what, since })
+    Some(PodProblem { reason, pod, container: None, what, since })
 }
 
-fn of_container<'a>(pod: &'a Pod, container: &'a Container, around: &Around<'_>) -> Option<Trouble<'a>> {
-    let found = |reason, what, since| Some(Trouble { reason, pod, container: Some(container), what, since });
+fn of_container<'a>(pod: &'a Pod, container: &'a Container, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
+    let found = |reason, what, since| Some(PodProblem { reason, pod, container: Some(container), what, since });
     let since = pod.ready.since.unwrap_or(pod.created);
-    let is_recent = |ended: &Terminated, within_ms| ended.at.is_some_and(|at| around.now.since_ms(at) < within_ms);
+    let is_recent = |ended: &Terminated, within_ms| ended.at.is_some_and(|at| context.now.since_ms(at) < within_ms);
     let last = container.last.as_ref();
     if let State::Waiting { reason, message } = &container.state {
         match reason.as_str() {
             "" | "ContainerCreating" | "PodInitializing" => {}
             "CrashLoopBackOff" => {
                 let (reason, what) = last.map_or_else(
-                    || (Reason::CrashLoop, format!("container {} keeps ending", container.name)),
+                    || (Reason::CrashLoop, format!("container {} keeps exiting", container.name)),
                     |last| crashed(container, last),
                 );
                 return found(reason, what, since);
@@ -157,11 +157,11 @@ fn of_container<'a>(pod: &'a Pod, container: &'a Container, around: &Around<'_>)
     }
     let last = last.filter(|last| last.exit_code != 0 || last.reason == "OOMKilled")?;
     let is_over = match container.state {
-        State::Running { since: Some(since) } => around.now.since_ms(since) > CRASHED_LATELY_MS,
+        State::Running { since: Some(since) } => context.now.since_ms(since) > RECENT_CRASH_MS,
         _ => false,
     };
-    let loops = container.restarts >= CRASHES_MIN && is_recent(last, CRASHED_LATELY_MS) && !is_over;
-    if loops || (last.reason == "OOMKilled" && is_recent(last, OVER_MS)) {
+    let loops = container.restarts >= CRASHES_MIN && is_recent(last, RECENT_CRASH_MS) && !is_over;
+    if loops || (last.reason == "OOMKilled" && is_recent(last, EXPIRY_MS)) {
         let (reason, what) = crashed(container, last);
         return found(reason, what, if pod.is_ready() { last.at.unwrap_or(since) } else { since });
     }
@@ -174,11 +174,11 @@ fn crashed(container: &Container, last: &Terminated) -> (Reason, String) {
     let times = if container.restarts == 0 { String::new() } else { format!(" ({})", counted(container.restarts as usize, "restart")) };
     if last.reason == "OOMKilled" {
         let limit =
-            if memory_limit.is_empty() { "memory than there is".to_owned() } else { format!("than its memory limit of {memory_limit}") };
+            if memory_limit.is_empty() { "memory than was available".to_owned() } else { format!("than its memory limit of {memory_limit}") };
         return (Reason::OutOfMemory, format!("container {name} used more {limit} and was killed{times}"));
     }
     let how = match last.exit_code {
-        0 => "ends by itself, although it should keep running".to_owned(),
+        0 => "exits with code 0, although it should keep running".to_owned(),
         code => format!("ends with exit code {code}{}", meaning(code)),
     };
     (Reason::CrashLoop, with_reason(format!("container {name} {how}{times}"), &last.message))
@@ -192,22 +192,22 @@ const fn meaning(exit_code: i64) -> &'static str {
         134 => ", it aborted",
         137 => ", it was killed",
         139 => ", a segmentation fault",
-        143 => ", it was asked to end",
+        143 => ", it received SIGTERM",
         _ => "",
     }
 }
 
-fn not_ready<'a>(pod: &'a Pod, around: &Around<'_>) -> Option<Trouble<'a>> {
-    let key = (around.namespace.to_owned(), pod.name.clone());
-    let found = |reason, container, what, since| Some(Trouble { reason, pod, container, what, since });
+fn not_ready<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
+    let key = (context.namespace.to_owned(), pod.name.clone());
+    let found = |reason, container, what, since| Some(PodProblem { reason, pod, container, what, since });
     let since = pod.ready.since.unwrap_or(pod.created);
-    let age_ms = around.now.since_ms(since);
+    let age_ms = context.now.since_ms(since);
     let started = pod.containers.iter().filter_map(|container| match container.state {
         State::Running { since } => since,
         _ => None,
     });
     let Some(started) = started.max() else {
-        let warning = around.warnings.about("Pod", &key, &[]);
+        let warning = context.warnings.about("Pod", &key, &[]);
         let what = format!("not started after {}", counted((age_ms / 60_000).max(1) as usize, "minute"));
         let why = warning.map_or("", |warning| warning.message.as_str());
         return if age_ms < SETUP_MS { None } else { found(Reason::FailedSetup, None, with_reason(what, why), since) };
@@ -216,7 +216,7 @@ fn not_ready<'a>(pod: &'a Pod, around: &Around<'_>) -> Option<Trouble<'a>> {
     // has lost its readiness.
     let grace_ms = match since.since_ms(started) > LOST_READINESS_MS {
         true => LOST_READINESS_MS,
-        false if around.is_enough => STARTING_BESIDE_OTHERS_MS,
+        false if context.has_enough_pods => STARTING_BESIDE_OTHERS_MS,
         false => STARTING_MS,
     };
     if age_ms < grace_ms {
@@ -224,6 +224,6 @@ fn not_ready<'a>(pod: &'a Pod, around: &Around<'_>) -> Option<Trouble<'a>> {
     }
     let container = pod.containers.iter().find(|container| !container.is_init && !container.ready);
     let name = container.map_or("", |container| container.name.as_str());
-    let why = around.warnings.about("Pod", &key, &["Unhealthy", "ProbeWarning"]).map_or("", |warning| warning.message.as_str());
-    found(Reason::Unhealthy, container, with_reason(format!("container {name} runs and is not ready"), &one_line(why)), since)
+    let why = context.warnings.about("Pod", &key, &["Unhealthy", "ProbeWarning"]).map_or("", |warning| warning.message.as_str());
+    found(Reason::Unhealthy, container, with_reason(format!("container {name} is running but not ready"), &one_line(why)), since)
 }

@@ -1,6 +1,6 @@
 //! Finds the problem of a workload, based on the problems of its pods.
 
-use super::pod::{Around, Trouble, trouble};
+use super::pod::{PodContext, PodProblem, check_pod};
 use super::warnings::Warnings;
 use super::{ContainerLog, Impact, Problem, Reason, with_reason};
 use crate::change::rollout_before;
@@ -16,29 +16,29 @@ const CREATING_MS: i64 = 60_000;
 
 /// Returns the problem of a workload that should keep running.
 pub fn problem(workload: &Subject, group: &Group<'_>, inventory: &Inventory, warnings: &Warnings<'_>, now: Timestamp) -> Option<Problem> {
-    let is_enough = group.controller.is_some_and(|controller| controller.available.holds == Some(true));
-    let around = Around { inventory, warnings, namespace: &workload.namespace, is_enough, now };
-    let mut troubles: Vec<Trouble<'_>> = group.pods.iter().filter_map(|pod| trouble(pod, &around)).collect();
-    troubles.sort_by_key(|trouble| (trouble.reason, trouble.since));
+    let has_enough_pods = group.controller.is_some_and(|controller| controller.available.holds == Some(true));
+    let context = PodContext { inventory, warnings, namespace: &workload.namespace, has_enough_pods, now };
+    let mut findings: Vec<PodProblem<'_>> = group.pods.iter().filter_map(|pod| check_pod(pod, &context)).collect();
+    findings.sort_by_key(|finding| (finding.reason, finding.since));
     let impact = match (group.ready(), group.desired()) {
         (0, 1..) => Impact::Down,
         (ready, desired) if ready < desired => Impact::Degraded,
         _ => Impact::AtRisk,
     };
-    let Some(first) = troubles.first() else {
+    let Some(first) = findings.first() else {
         return group.controller.and_then(|controller| without_pods(workload, controller, group, inventory, warnings, now, impact));
     };
-    let affected = troubles.iter().filter(|trouble| trouble.reason == first.reason).count();
+    let affected = findings.iter().filter(|finding| finding.reason == first.reason).count();
     let total = group.pods.len();
     let summary = if total > 1 { format!("{affected} of {total} pods: {}", first.what) } else { sentence(&first.what) };
     let rollout = rollout_before(inventory, workload, first.since);
     let mut next_step = next_step(workload, first);
-    if impact != Impact::AtRisk && rollout.as_ref().is_some_and(|rollout| rollout.can_go_back) {
+    if impact != Impact::AtRisk && rollout.as_ref().is_some_and(|rollout| rollout.can_roll_back) {
         let undo = format!("kubectl -n {} rollout undo deployment/{}", workload.namespace, workload.name);
-        next_step = format!("{next_step}. To go back to the release before: {undo}");
+        next_step = format!("{next_step}. To roll back: {undo}");
     }
-    let others = troubles.iter().filter(|trouble| trouble.reason != first.reason);
-    let mut evidence: Vec<String> = others.map(|trouble| format!("pod {}: {}", trouble.pod.name, trouble.what)).take(3).collect();
+    let others = findings.iter().filter(|finding| finding.reason != first.reason);
+    let mut evidence: Vec<String> = others.map(|finding| format!("pod {}: {}", finding.pod.name, finding.what)).take(3).collect();
     evidence.extend(rollout.map(|rollout| sentence(&rollout.what)));
     let node = (first.reason == Reason::NodeNotReady).then(|| first.pod.node.clone());
     let log = log_of(workload, first);
@@ -81,7 +81,7 @@ fn without_pods(
                 None => found(
                     Reason::FailedCreate,
                     with_reason(format!("{of} cannot be created"), &why),
-                    format!("See what refuses them: {describe}"),
+                    format!("See why they are rejected: {describe}"),
                     since,
                 ),
             };
@@ -123,29 +123,29 @@ fn why_not_created(
     Some((event.message.clone(), event.at))
 }
 
-fn log_of(workload: &Subject, trouble: &Trouble<'_>) -> Option<ContainerLog> {
-    let container = trouble.container.filter(|container| trouble.reason == Reason::CrashLoop && container.restarts > 0)?;
-    Some(ContainerLog { namespace: workload.namespace.clone(), pod: trouble.pod.name.clone(), container: container.name.clone() })
+fn log_of(workload: &Subject, finding: &PodProblem<'_>) -> Option<ContainerLog> {
+    let container = finding.container.filter(|container| finding.reason == Reason::CrashLoop && container.restarts > 0)?;
+    Some(ContainerLog { namespace: workload.namespace.clone(), pod: finding.pod.name.clone(), container: container.name.clone() })
 }
 
-fn next_step(workload: &Subject, trouble: &Trouble<'_>) -> String {
-    let (namespace, pod) = (&workload.namespace, &trouble.pod.name);
-    let container = trouble.container.map_or(String::new(), |container| format!(" -c {}", container.name));
+fn next_step(workload: &Subject, finding: &PodProblem<'_>) -> String {
+    let (namespace, pod) = (&workload.namespace, &finding.pod.name);
+    let container = finding.container.map_or(String::new(), |container| format!(" -c {}", container.name));
     let describe = format!("kubectl -n {namespace} describe pod {pod}");
-    match trouble.reason {
+    match finding.reason {
         Reason::OutOfMemory => format!("Raise the memory limit, or look for a leak: kubectl -n {namespace} top pod {pod} --containers"),
         Reason::CrashLoop => {
-            let previous = if trouble.container.is_some_and(|container| container.restarts > 0) { " --previous" } else { "" };
-            format!("Read its last lines: kubectl -n {namespace} logs {pod}{container}{previous}")
+            let previous = if finding.container.is_some_and(|container| container.restarts > 0) { " --previous" } else { "" };
+            format!("Check its logs: kubectl -n {namespace} logs {pod}{container}{previous}")
         }
         Reason::ImagePull => format!("Check the image's name and tag, and the pull secret: {describe}"),
         Reason::CannotStart => format!("Check the command, ConfigMaps and Secrets that it names: {describe}"),
         Reason::FailedScheduling => format!("Add a node, or lower what the pod requests: {describe}"),
         Reason::UnboundVolume => {
-            format!("See why the claim gets no volume: kubectl -n {namespace} describe pvc {}", trouble.pod.claims.join(" "))
+            format!("See why the claim gets no volume: kubectl -n {namespace} describe pvc {}", finding.pod.claims.join(" "))
         }
-        Reason::Evicted => format!("See what runs short on its node: kubectl describe node {}", trouble.pod.node),
-        Reason::Unhealthy => format!("See what the probe gets, and the log: kubectl -n {namespace} logs {pod}{container}"),
+        Reason::Evicted => format!("Check its node for resource pressure: kubectl describe node {}", finding.pod.node),
+        Reason::Unhealthy => format!("Check the probe's response and the logs: kubectl -n {namespace} logs {pod}{container}"),
         Reason::Terminating => format!("See its finalizers and its node: kubectl -n {namespace} get pod {pod} -o yaml"),
         _ => format!("See its events: {describe}"),
     }

@@ -2,7 +2,7 @@
 //! Rollouts), and the ReplicaSets that belong to them.
 
 use super::{ConfigSources, Owner, Record, created, images};
-use crate::fields::{Condition, condition, count, text, texts, truth};
+use crate::fields::{Condition, condition, count, text, texts, boolean};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ impl Record for Controller {
         Self {
             desired: desired.unwrap_or(1),
             updated: count(object, "/status/updatedReplicas").or_else(|| count(object, "/status/updatedNumberScheduled")).unwrap_or(0),
-            paused: truth(object, "/spec/paused"),
+            paused: boolean(object, "/spec/paused"),
             progressing: condition(object, "Progressing"),
             available: condition(object, "Available"),
             replica_failure: condition(object, "ReplicaFailure"),

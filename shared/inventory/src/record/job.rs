@@ -1,7 +1,7 @@
 //! Jobs and the CronJobs that start them.
 
 use super::{Owner, Record, created};
-use crate::fields::{Condition, condition, count, time, truth};
+use crate::fields::{Condition, condition, count, time, boolean};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -39,6 +39,6 @@ pub struct CronJob {
 
 impl Record for CronJob {
     fn read(object: &Value) -> Self {
-        Self { suspended: truth(object, "/spec/suspend"), last_success: time(object, "/status/lastSuccessfulTime") }
+        Self { suspended: boolean(object, "/spec/suspend"), last_success: time(object, "/status/lastSuccessfulTime") }
     }
 }

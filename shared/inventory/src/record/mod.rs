@@ -6,14 +6,14 @@ mod controller;
 mod event;
 mod job;
 mod pod;
-mod surroundings;
+mod dependencies;
 
 pub use config::{ConfigMap, ConfigSources};
 pub use controller::{Controller, ReplicaSet};
 pub use event::Event;
 pub use job::{CronJob, Job};
 pub use pod::{Container, Pod, State, Terminated};
-pub use surroundings::{Autoscaler, Certificate, Claim, EndpointSlice, Node, Quota, Service};
+pub use dependencies::{Autoscaler, Certificate, Claim, EndpointSlice, Node, Quota, Service};
 
 use crate::fields::{list, owned, time};
 use picket_core::time::Timestamp;

@@ -2,7 +2,7 @@
 
 use super::{ConfigSources, Owner, Record, created};
 use crate::Kind;
-use crate::fields::{Condition, condition, count, list, owned, text, time, truth};
+use crate::fields::{Condition, condition, count, list, owned, text, time, boolean};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ pub struct Pod {
     pub owner: Option<Owner>,
     pub created: Timestamp,
     /// When the pod should be gone, if it is being deleted.
-    pub gone_by: Option<Timestamp>,
+    pub deletion_deadline: Option<Timestamp>,
     /// Empty until the pod is scheduled.
     pub node: String,
     pub phase: String,
@@ -71,7 +71,7 @@ pub struct Terminated {
 
 impl Pod {
     pub fn is_ready(&self) -> bool {
-        self.ready.holds == Some(true) && self.gone_by.is_none()
+        self.ready.holds == Some(true) && self.deletion_deadline.is_none()
     }
 
     /// Returns true if the pod has completed or failed. Its controller no longer counts it.
@@ -100,7 +100,7 @@ impl Record for Pod {
             owner,
             config,
             created: created(object),
-            gone_by: time(object, "/metadata/deletionTimestamp"),
+            deletion_deadline: time(object, "/metadata/deletionTimestamp"),
             node: owned(object, "/spec/nodeName"),
             phase: owned(object, "/status/phase"),
             reason: owned(object, "/status/reason"),
@@ -140,7 +140,7 @@ fn service_names(container: &Value) -> impl Iterator<Item = &str> {
 }
 
 fn own_addresses(pod: &Value) -> Vec<String> {
-    if truth(pod, "/spec/hostNetwork") {
+    if boolean(pod, "/spec/hostNetwork") {
         return Vec::new();
     }
     list(pod, "/status/podIPs").iter().filter_map(|address| text(address, "/ip")).map(ToOwned::to_owned).collect()
@@ -153,7 +153,7 @@ fn container(spec: &Value, status: Option<&Value>, is_init: bool) -> Container {
         image: owned(spec, "/image"),
         // A sidecar is an init container that keeps running.
         is_init: is_init && text(spec, "/restartPolicy") != Some("Always"),
-        ready: truth(status, "/ready"),
+        ready: boolean(status, "/ready"),
         restarts: count(status, "/restartCount").unwrap_or(0),
         state: state(&status["state"]),
         last: terminated(&status["lastState"]["terminated"]),

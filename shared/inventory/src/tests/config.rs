@@ -25,7 +25,7 @@ fn config_map(name: &str, created: &str, changed: &str, labelled: &str) -> Value
 }
 
 #[test]
-fn a_config_map_that_changed_before_the_problem_is_evidence_if_the_workload_reads_it() {
+fn changed_config_map_is_evidence() {
     let mut cluster = crashing_with(&json!({
         "volumes": [{"configMap": {"name": "mounted"}}, {"projected": {"sources": [{"configMap": {"name": "projected"}}]}}],
         "containers": [{"envFrom": [{"configMapRef": {"name": "all"}}], "env": [{"valueFrom": {"configMapKeyRef": {"name": "one"}}}]}],
@@ -45,7 +45,7 @@ fn a_config_map_that_changed_before_the_problem_is_evidence_if_the_workload_read
 }
 
 #[test]
-fn a_job_and_a_pod_without_a_controller_have_their_sources_in_the_pod() {
+fn standalone_pod_has_own_config_sources() {
     let mut cluster = Cluster::new();
     let crashing = status("app", false, 4, &json!({"waiting": {"reason": "CrashLoopBackOff"}}), &ended(1, "Error", 20));
     cluster.put(
@@ -58,7 +58,7 @@ fn a_job_and_a_pod_without_a_controller_have_their_sources_in_the_pod() {
 }
 
 #[test]
-fn a_rollout_names_the_secret_that_it_reads_instead_of_another() {
+fn rollout_reports_replaced_secret() {
     let mut cluster = crashing_with(&json!({}));
     let revision = |name: &str, revision: &str, created: &str, secret: &str| {
         json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": created, "annotations": {"deployment.kubernetes.io/revision": revision},

@@ -3,7 +3,7 @@ use crate::Listing;
 use serde_json::json;
 
 #[test]
-fn what_was_broken_at_the_first_look_is_listed_as_such() {
+fn marks_preexisting_problems() {
     let crashing = |name: &str| status(name, false, 4, &json!({"waiting": {"reason": "CrashLoopBackOff"}}), &ended(1, "Error", 20));
     let mut cluster = Cluster::new();
     cluster.deploy("old", &[crashing("old")]);

@@ -38,7 +38,7 @@ fn a_node_that_is_gone_is_one_problem() {
 }
 
 #[test]
-fn pods_that_a_quota_keeps_out_are_its_problem() {
+fn reports_exhausted_quota() {
     let mut cluster = Cluster::new();
     cluster.put(Kind::Deployment, &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 2}, "status": {"conditions": [
         {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods \"cart-1\" is forbidden", "lastTransitionTime": ago(100)}]}}));
@@ -80,7 +80,7 @@ fn a_deployment_and_a_stateful_set_of_one_name_are_two_workloads() {
 }
 
 #[test]
-fn a_failed_job_is_named_until_a_later_one_succeeds() {
+fn reports_failed_job_until_next_success() {
     let mut cluster = Cluster::new();
     let job = |name: &str, created: i64, status: serde_json::Value| {
         json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ago(created),
@@ -103,7 +103,7 @@ fn a_failed_job_is_named_until_a_later_one_succeeds() {
 }
 
 #[test]
-fn what_was_not_read_is_no_evidence() {
+fn unread_kinds_cause_no_problems() {
     let mut inventory = Inventory::default();
     inventory.put(
         Kind::Deployment,

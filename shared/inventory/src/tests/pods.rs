@@ -25,7 +25,7 @@ fn a_healthy_workload_has_no_problem() {
 }
 
 #[test]
-fn a_container_that_keeps_ending_is_named_with_its_exit_code_and_last_words() {
+fn crash_loop_reports_exit_code_and_message() {
     let mut last = ended(1, "Error", 20);
     last["terminated"]["message"] = json!("\ndatabase refused\nat main.rs");
     let pod = status("cart", false, 5, &waiting("CrashLoopBackOff", "back-off"), &last);
@@ -40,7 +40,7 @@ fn a_container_that_keeps_ending_is_named_with_its_exit_code_and_last_words() {
 }
 
 #[test]
-fn a_container_that_was_killed_for_memory_is_named_even_while_it_runs() {
+fn reports_oom_kill_after_restart() {
     let pod = status("cart", true, 1, &json!({"running": {"startedAt": ago(60)}}), &ended(137, "OOMKilled", 61));
     let (_, reason, summary) = found(&[pod]);
     assert_eq!(
@@ -54,7 +54,7 @@ fn a_container_that_was_killed_for_memory_is_named_even_while_it_runs() {
 }
 
 #[test]
-fn images_and_containers_that_cannot_start_are_told_apart() {
+fn distinguishes_image_and_container_errors() {
     let pod = |reason: &str| status("cart", false, 0, &waiting(reason, "because"), &json!({}));
     for (state, reason) in [
         ("ErrImagePull", "ImagePullBackOff"),
@@ -68,7 +68,7 @@ fn images_and_containers_that_cannot_start_are_told_apart() {
 }
 
 #[test]
-fn a_pod_that_no_node_has_room_for_is_named_with_the_schedulers_reason() {
+fn unschedulable_pod_reports_scheduler_message() {
     let condition = |seconds| {
         json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "message": "0/3 nodes are available: 3 Insufficient cpu.", "lastTransitionTime": ago(seconds)}]})
@@ -81,7 +81,7 @@ fn a_pod_that_no_node_has_room_for_is_named_with_the_schedulers_reason() {
 }
 
 #[test]
-fn a_pod_that_starts_has_time_and_one_that_lost_its_readiness_has_little() {
+fn startup_has_longer_grace_than_lost_readiness() {
     let pod = |started: i64, since: i64| {
         let mut pod = status("cart", false, 0, &json!({"running": {"startedAt": ago(started)}}), &json!({}));
         pod["conditions"][1]["lastTransitionTime"] = json!(ago(since));
@@ -97,7 +97,7 @@ fn a_pod_that_starts_has_time_and_one_that_lost_its_readiness_has_little() {
 }
 
 #[test]
-fn the_probes_answer_is_part_of_the_summary() {
+fn summary_includes_probe_failure() {
     let mut cluster = Cluster::new();
     cluster.deploy("cart", &[status("cart", false, 0, &json!({"running": {"startedAt": EARLIER}}), &json!({}))]);
     cluster.put(Kind::Event, &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "Unhealthy", "lastTimestamp": ago(10),
@@ -122,7 +122,7 @@ fn evicted_pods_count_for_an_hour() {
 }
 
 #[test]
-fn what_changed_before_is_evidence_and_can_be_undone() {
+fn recent_rollout_is_evidence_and_suggests_rollback() {
     let mut cluster = Cluster::new();
     let mut pod = status("cart", false, 4, &waiting("CrashLoopBackOff", ""), &ended(1, "Error", 20));
     pod["conditions"][1]["lastTransitionTime"] = json!(ago(100));

@@ -51,7 +51,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, failure_persistence: None, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn no_object_stops_the_reading(status in anything(), spec in anything(), kind in 0..Inventory::KINDS.len()) {
+    fn random_objects_do_not_panic(status in anything(), spec in anything(), kind in 0..Inventory::KINDS.len()) {
         let mut cluster = Cluster::new();
         cluster.deploy("cart", std::slice::from_ref(&status));
         for kind in [Inventory::KINDS[kind], Kind::Pod] {

@@ -1,4 +1,4 @@
-//! The fences that a STOP asks for (docs/protocol.md, "STOP").
+//! Raises the fences that a STOP requires (docs/protocol.md, "STOP").
 
 use super::Actuator;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus};
@@ -8,21 +8,20 @@ use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock> Actuator<C, X, A, J, L> {
-    /// Raises the cluster's fences to the token of the newest STOP, once they are asked for, and says so when each was confirmed. After a
-    /// crash it is done again: raising what stands changes nothing.
-    pub(super) async fn raise_when_asked(
+    /// Raises the cluster's fences to the token of the newest STOP if the coordinator is waiting for them, and reports once all are confirmed. Raising a fence is idempotent, so it is safe to repeat after a crash.
+    pub(super) async fn raise_stop_fences(
         &mut self,
         status: &CoordinatorStatus,
         epoch: u64,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> PortResult<()> {
         let stop = &status.stop;
-        let told = self.office.map_or(0, |office| office.fenced_stop);
-        if !stop.fences_missing.contains(&self.settings.cluster) || told >= stop.epoch {
+        let reported_epoch = self.registration.map_or(0, |registration| registration.fenced_stop);
+        if !stop.fences_missing.contains(&self.settings.cluster) || reported_epoch >= stop.epoch {
             return Ok(());
         }
         self.ports.executor.fence_all(stop.fence_token).await?;
-        let works = self.may_land(status).await?;
+        let works = self.unfenced_work(status).await?;
         for work in &works {
             self.ports.executor.fence(work, stop.fence_token).await?;
         }
@@ -31,17 +30,16 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let id = format!("fence-{}-{epoch}-{}", self.settings.cluster, stop.epoch);
         let command = Command::FenceRaised { actuator_epoch: epoch, stop_epoch: stop.epoch };
         if let Answer::Refused { violations } = self.ports.coordinator.submit(id.into(), command).await? {
-            tracing::warn!(?violations, "the fences are raised, and this actuator is not in office to say so");
+            tracing::warn!(?violations, "fences raised, but the coordinator refused the report because this actuator is no longer active");
         }
-        if let Some(office) = &mut self.office {
-            office.fenced_stop = stop.epoch;
+        if let Some(registration) = &mut self.registration {
+            registration.fenced_stop = stop.epoch;
         }
         Ok(())
     }
 
-    /// What was claimed before the STOP and may still land: by the ledger as it is now, and by this journal, which may know of claims that a
-    /// restored ledger does not. (A restored ledger holds its scopes with tokens of its own life; nothing was claimed in that yet.)
-    async fn may_land(&self, status: &CoordinatorStatus) -> PortResult<Vec<Work>> {
+    /// Returns the work that was claimed before the STOP and may still land. Reads the current ledger and also the journal, which may contain claims that a restored ledger lacks. All open claims of a restored ledger count: their tokens belong to the new restore epoch, but nothing has been claimed in that epoch yet.
+    async fn unfenced_work(&self, status: &CoordinatorStatus) -> PortResult<Vec<Work>> {
         let (token, restored) = (status.stop.fence_token, status.restore.is_some());
         let ledger = self.ports.coordinator.entries(0).await?;
         let open = ledger.into_iter().filter(|e| e.waits_for_fence() && self.is_ours(e));

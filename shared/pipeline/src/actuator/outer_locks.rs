@@ -1,4 +1,4 @@
-//! The outer locks of this actuator's claims: taken before Claim, kept until the ledger says that the claim is resolved.
+//! Manages outer locks. The actuator acquires them before a claim, and holds them until the ledger shows the claim as resolved.
 
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -10,44 +10,42 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The outer lock that claims need.
 #[derive(Debug)]
 pub struct OuterLocking<L> {
-    /// The lock.
     pub lock: L,
-    /// Its time to live, real time.
+    /// The lock's TTL, in real time.
     pub ttl_ms: u64,
 }
 
 /// One entry's locks.
 #[derive(Debug)]
-struct Held {
+struct EntryLocks {
     holder: String,
     scopes: Vec<Scope>,
     fences: BTreeMap<String, u64>,
-    /// The server said that it is somebody else's now, or nobody's.
+    /// The server reported that the lock expired or has another holder.
     lost: bool,
 }
 
-/// What came of asking for an entry's locks.
+/// The result of an attempt to acquire an entry's locks.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Taken {
-    Yes,
-    /// Another has one of them. `first`: this entry is told so for the first time.
-    No {
+pub(super) enum AcquireResult {
+    Acquired,
+    /// Another client holds one of the locks. `first` is true for the entry's first failed attempt.
+    Contended {
         first: bool,
     },
 }
 
-/// True while an entry keeps its outer lock: a claim may be on its way, or is not resolved [M12], or its write may still land. An undo takes
-/// its own.
+/// Returns true while an entry needs its outer lock: its claim may be in flight or is unresolved [M12], or its write may still land. An undo acquires its own lock.
 pub(super) const fn keeps_lock(entry: &LedgerEntry) -> bool {
     matches!(entry.state, EntryState::Permitted | EntryState::Claimed | EntryState::Indeterminate) || entry.waits_for_fence()
 }
 
-/// All of them, by entry. An earlier life's locks are not here: they end by their TTL.
+/// The locks of this process, by entry. Locks from before a restart are not tracked, and expire with their TTL.
 #[derive(Debug)]
 pub(super) struct OuterLocks<L> {
-    /// `None` when the ledger's own leases are all there is.
+    /// `None` if no outer lock is configured.
     port: Option<OuterLocking<L>>,
-    held: BTreeMap<EntryId, Held>,
+    held: BTreeMap<EntryId, EntryLocks>,
     waiting: BTreeSet<EntryId>,
 }
 
@@ -56,43 +54,43 @@ impl<L: OuterLock> OuterLocks<L> {
         Self { port, held: BTreeMap::new(), waiting: BTreeSet::new() }
     }
 
-    /// Takes all scopes for an entry, or none. `scopes` are sorted, so two holders cannot each wait for the other.
-    pub(super) async fn take(&mut self, entry: &EntryId, holder: &str, scopes: Vec<Scope>) -> PortResult<Taken> {
-        let Some(port) = &self.port else { return Ok(Taken::Yes) };
-        // On record before it is asked for: an answer that is lost is given back as well.
-        let held = Held { holder: holder.to_owned(), scopes: scopes.clone(), fences: BTreeMap::new(), lost: false };
+    /// Acquires all scopes for an entry, or none. `scopes` is sorted to prevent deadlock.
+    pub(super) async fn take(&mut self, entry: &EntryId, holder: &str, scopes: Vec<Scope>) -> PortResult<AcquireResult> {
+        let Some(port) = &self.port else { return Ok(AcquireResult::Acquired) };
+        // Record the lock first, so that it is released even if the response is lost.
+        let held = EntryLocks { holder: holder.to_owned(), scopes: scopes.clone(), fences: BTreeMap::new(), lost: false };
         let held = self.held.entry(entry.clone()).or_insert(held);
         for scope in scopes {
             let Some(grant) = port.lock.acquire(&scope, holder, port.ttl_ms).await? else {
                 let first = !self.waiting.contains(entry);
                 self.release(entry).await;
                 self.waiting.insert(entry.clone());
-                return Ok(Taken::No { first });
+                return Ok(AcquireResult::Contended { first });
             };
             held.fences.extend(grant.fence.map(|fence| (scope.to_string(), fence)));
         }
         held.lost = false;
         self.waiting.remove(entry);
-        Ok(Taken::Yes)
+        Ok(AcquireResult::Acquired)
     }
 
-    /// For how long an entry's locks may be counted on, ms of real time.
+    /// Returns how long an entry's locks are guaranteed to last, in real time.
     pub(super) fn remaining_ms(&self, entry: &EntryId) -> u64 {
         let Some(port) = &self.port else { return u64::MAX };
         self.held.get(entry).filter(|held| !held.lost).map_or(0, |held| remaining_ms(&port.lock, held))
     }
 
-    /// Renews an entry's locks when half of their time is over; whether they may still be counted on.
+    /// Renews an entry's locks once half of the TTL has passed, and returns whether they are still valid.
     pub(super) async fn still_held(&mut self, entry: &EntryId) -> bool {
         if let (Some(port), Some(held)) = (&self.port, self.held.get_mut(entry)) {
-            // Without an answer the time that is left still counts.
+            // If the server does not answer, the lock stays valid for its remaining time.
             let _ = renew(port, held).await;
         }
         self.remaining_ms(entry) > 0
     }
 
-    /// Renews what is due. Once per step; a server that does not answer is asked once, so that it holds nothing else up.
-    pub(super) async fn keep(&mut self) {
+    /// Renews the locks that are due, once per step. Stops at the first error, so that an unresponsive server delays the step only once.
+    pub(super) async fn renew_all(&mut self) {
         let Some(port) = &self.port else { return };
         for (entry, held) in &mut self.held {
             if let Err(error) = renew(port, held).await {
@@ -102,18 +100,17 @@ impl<L: OuterLock> OuterLocks<L> {
         }
     }
 
-    /// Gives an entry's locks back. What cannot be given back ends by its TTL.
+    /// Releases an entry's locks. If that fails, they expire with their TTL.
     pub(super) async fn release(&mut self, entry: &EntryId) {
         self.waiting.remove(entry);
         let (Some(port), Some(held)) = (&self.port, self.held.remove(entry)) else { return };
         for scope in &held.scopes {
             if let Err(error) = port.lock.release(scope, &held.holder).await {
-                tracing::warn!(%entry, %scope, %error, "an outer lock was not given back; it ends by its TTL");
+                tracing::warn!(%entry, %scope, %error, "failed to release an outer lock; it will expire with its TTL");
             }
         }
     }
 
-    /// Gives back the locks of all entries but these.
     pub(super) async fn release_all_but(&mut self, keep: &BTreeSet<EntryId>) {
         let over: Vec<_> = self.held.keys().chain(&self.waiting).filter(|id| !keep.contains(*id)).cloned().collect();
         for entry in over {
@@ -121,18 +118,18 @@ impl<L: OuterLock> OuterLocks<L> {
         }
     }
 
-    /// What the audit record of a claim says of them.
+    /// Describes an entry's locks for the claim's audit record.
     pub(super) fn record(&self, entry: &EntryId) -> Option<serde_json::Value> {
         let held = self.held.get(entry)?;
         Some(serde_json::json!({ "holder": held.holder, "scopes": held.scopes, "fences": held.fences }))
     }
 }
 
-fn remaining_ms<L: OuterLock>(lock: &L, held: &Held) -> u64 {
+fn remaining_ms<L: OuterLock>(lock: &L, held: &EntryLocks) -> u64 {
     held.scopes.iter().map(|scope| lock.remaining_ms(scope, &held.holder)).min().unwrap_or(u64::MAX)
 }
 
-async fn renew<L: OuterLock>(port: &OuterLocking<L>, held: &mut Held) -> PortResult<()> {
+async fn renew<L: OuterLock>(port: &OuterLocking<L>, held: &mut EntryLocks) -> PortResult<()> {
     if held.lost || remaining_ms(&port.lock, held) >= port.ttl_ms / 2 {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! What became of a claim: proven, put on record, reported; and what an earlier life left [M1, M2, M4].
+//! Proves, records and reports the results of claims, including those from before a restart [M1, M2, M4].
 
 use super::Actuator;
 use picket_core::claim::ClaimRequest;
@@ -10,23 +10,23 @@ use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 
-/// Ended entries that a new life looks at: an act that was claimed may be over, and its journal is kept all the same.
+/// Number of ended ledger entries to read after a restart. The journal also retains claims of ended actions.
 const ENDED_MAX: usize = 256;
 
-/// True when the ledger's claim is the one that this journal is of: an entry may be claimed by another process, on another reading.
+/// Returns true if the ledger granted exactly this claim. Another process may have claimed the entry with a different reading of the target.
 pub(super) fn is_granted(entry: &LedgerEntry, claim: &ClaimRequest) -> bool {
     entry.claim.as_ref() == Some(claim)
 }
 
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock> Actuator<C, X, A, J, L> {
-    /// Sorts out what an earlier life of this actuator, or of the coordinator, left: what was claimed is proven, never written again [M4].
+    /// Rebuilds the state after an actuator restart or a coordinator restore. Earlier claims are proven, and their writes are never repeated [M4].
     pub(super) async fn resume(&mut self, restored: bool) -> PortResult<()> {
         let ledger = self.ports.coordinator.entries(ENDED_MAX).await?;
         self.sent.clear();
         self.permits.clear();
         self.unproven.clear();
         self.unreported.clear();
-        self.kept.clear();
+        self.retained.clear();
         self.unfenced = ledger.iter().filter(|e| e.waits_for_fence() && self.is_ours(e)).map(|e| (e.id.clone(), e.clone())).collect();
         for mut journal in self.ports.journal.open_entries().await? {
             let granted = ledger.iter().find(|e| e.id == *journal.entry() && is_granted(e, &journal.claim));
@@ -34,39 +34,38 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 (Some(true), Some(true)) => self.unreported.push(journal),
                 (Some(true), _) => self.unproven.push(journal),
                 (Some(false), None) => {
-                    // Another life raised its fence: what it had done, nobody can say.
+                    // Another process raised the fence, so the write's effect can no longer be determined.
                     let why = "it was fenced before it was proven".to_owned();
                     journal.report = Some(Report::CannotTell { why, landed: None, fenced: true });
                     self.ports.journal.write(&journal).await?;
-                    self.kept.add(&journal);
+                    self.retained.add(&journal);
                 }
-                // The ledger has heard of it, or has forgotten it by now.
-                (Some(false), Some(_)) | (None, Some(true)) => self.kept.add(&journal),
-                // The lost life of the coordinator may have granted it: proven, then uploaded.
+                // The ledger has the report, or has already dropped the entry.
+                (Some(false), Some(_)) | (None, Some(true)) => self.retained.add(&journal),
+                // The coordinator may have granted the claim before the restore. Prove it, then upload it.
                 (None, _) if restored => self.unproven.push(journal),
-                // Never granted, and the old epoch can claim nothing any more.
+                // The claim was never granted, and its epoch can no longer claim.
                 (None, _) => self.ports.journal.forget(journal.entry()).await?,
             }
         }
         Ok(())
     }
 
-    /// Takes up every claim whose fence nobody has confirmed and that is in nobody's hands here: an earlier life's, another process's, or one
-    /// that could not be proven. The ledger says what was granted; a journal of another claim says nothing of it.
-    pub(super) async fn take_up(&mut self, epoch: u64, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
-        let left: Vec<LedgerEntry> = self.unfenced.values().filter(|e| !self.is_in_hand(&e.id)).cloned().collect();
+    /// Recovers unfenced claims that this process does not track: those from before a restart, those of other processes, and those whose proof failed. A journal entry counts only if it matches the claim that the ledger granted.
+    pub(super) async fn recover_claims(&mut self, epoch: u64, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
+        let left: Vec<LedgerEntry> = self.unfenced.values().filter(|e| !self.is_tracked(&e.id)).cloned().collect();
         let mut first = Ok(());
         for entry in left {
-            match self.take_up_one(epoch, &entry, clock).await {
+            match self.recover_claim(epoch, &entry, clock).await {
                 Ok(()) => drop(self.unfenced.remove(&entry.id)),
-                // A sink that cannot be fenced for a while holds up no other.
+                // A target that cannot be fenced must not block the others.
                 Err(error) => first = first.and(Err(error)),
             }
         }
         first
     }
 
-    async fn take_up_one(&mut self, epoch: u64, entry: &LedgerEntry, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
+    async fn recover_claim(&mut self, epoch: u64, entry: &LedgerEntry, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
         let journals = self.ports.journal.open_entries().await?;
         match journals.into_iter().find(|j| is_granted(entry, &j.claim)) {
             Some(journal) if journal.report.is_none() => self.prove(epoch, journal, clock).await,
@@ -74,13 +73,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    fn is_in_hand(&self, id: &EntryId) -> bool {
+    fn is_tracked(&self, id: &EntryId) -> bool {
         self.sent.contains_key(id)
-            || self.kept.contains(id)
+            || self.retained.contains(id)
             || self.unproven.iter().chain(&self.unreported).any(|journal| journal.entry() == id)
     }
 
-    /// Nothing here can prove the claim: its target is fenced on whatever stands, and a person must look.
+    /// Fences the target of an unprovable claim in its current state. An operator must resolve the result.
     async fn fence_unproven(
         &mut self,
         epoch: u64,
@@ -102,7 +101,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     pub(super) async fn prove_all(&mut self, epoch: u64, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
         let mut first = Ok(());
         for journal in std::mem::take(&mut self.unproven) {
-            // What cannot be proven yet stays with the unproven, and holds up no other.
+            // A failed proof is queued again and does not block the others.
             first = first.and(self.prove(epoch, journal, clock).await);
         }
         first
@@ -131,10 +130,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.settle(epoch, journal, clock()).await
     }
 
-    /// The outcome goes to the journal, the audit log and the coordinator, in this order.
+    /// Writes the outcome to the journal, the audit log and the coordinator, in this order.
     pub(super) async fn settle(&mut self, epoch: u64, mut journal: JournalEntry, now: Timestamp) -> PortResult<()> {
         if journal.report.as_ref().is_some_and(Report::is_fenced) {
-            // Nothing is left to be proven on it.
+            // The content was only needed for the proof.
             journal.before.content = serde_json::Value::Null;
         }
         self.ports.journal.write(&journal).await?;
@@ -151,7 +150,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.report_all(epoch).await
     }
 
-    /// What the coordinator has heard stays in the journal until a backup covers it.
+    /// Sends pending reports. Reported entries stay in the journal until a backup covers them.
     pub(super) async fn report_all(&mut self, epoch: u64) -> PortResult<()> {
         while let Some(journal) = self.unreported.first() {
             if let Some(report) = journal.report.clone() {
@@ -160,14 +159,14 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             }
             let journal = self.unreported.remove(0);
             if journal.report.as_ref().is_some_and(Report::is_fenced) {
-                self.kept.add(&journal);
+                self.retained.add(&journal);
             }
         }
         Ok(())
     }
 
     async fn submit_report(&self, epoch: u64, entry: &EntryId, report: Report) -> PortResult<()> {
-        // What could not be told without a fence is told again with one.
+        // An unfenced report is later followed by a fenced one, which needs a different request id.
         let fenced = if report.is_fenced() { "fenced" } else { "open" };
         let command = Command::Report { entry: entry.clone(), actuator_epoch: epoch, report };
         let id = format!("report-{entry}-{epoch}-{fenced}");

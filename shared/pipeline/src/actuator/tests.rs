@@ -1,7 +1,7 @@
 //! The actuator with a scripted coordinator and target, an outer lock in memory and a journal on disk.
 
 mod fencing;
-mod keeping;
+mod retention;
 mod waiting;
 
 use super::{Actuator, ActuatorPorts, ActuatorSettings, OuterLocking};
@@ -77,13 +77,13 @@ fn proposal() -> Proposal {
     }
 }
 
-/// What becomes of a claim.
+/// How the coordinator responds to a claim.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 enum Claims {
     #[default]
     Confirmed,
     Refused,
-    /// The answer is lost; the claim was committed or not.
+    /// The response is lost.
     Unanswered {
         committed: bool,
     },
@@ -91,7 +91,7 @@ enum Claims {
 
 #[derive(Default)]
 struct Ledger {
-    entries: BTreeMap<EntryId, Known>,
+    entries: BTreeMap<EntryId, FakeEntry>,
     changes: Vec<(EntryId, EntryState)>,
     claims: Claims,
     epochs: u64,
@@ -102,8 +102,7 @@ struct Ledger {
     uploaded: Vec<JournaledAct>,
 }
 
-/// What the ledger knows of an entry.
-struct Known {
+struct FakeEntry {
     permit: Permit,
     state: EntryState,
     claim: Option<ClaimRequest>,
@@ -148,16 +147,16 @@ impl Ledger {
     }
 }
 
-/// Coordinator, target and lock server, and the order in which they were asked.
+/// A fake coordinator, target and lock server that record their calls in order.
 #[derive(Clone)]
 struct World {
     ledger: Arc<Mutex<Ledger>>,
-    told: Arc<Mutex<Vec<String>>>,
+    calls: Arc<Mutex<Vec<String>>>,
     now_ms: Arc<AtomicU64>,
     locks: InMemoryLockServer,
     audit: InMemoryAuditLog,
     journal: Arc<tempfile::TempDir>,
-    sinks_away: Arc<AtomicBool>,
+    targets_unavailable: Arc<AtomicBool>,
     /// The number of readings for which the target is not ready yet.
     not_ready: Arc<AtomicU64>,
     /// Whether the target refuses the permitted work.
@@ -170,12 +169,12 @@ impl World {
         let read = Arc::clone(&now_ms);
         Self {
             ledger: Arc::default(),
-            told: Arc::default(),
+            calls: Arc::default(),
             locks: InMemoryLockServer::new(Arc::new(move || read.load(Ordering::SeqCst))),
             now_ms,
             audit: InMemoryAuditLog::default(),
             journal: Arc::new(tempfile::tempdir().unwrap()),
-            sinks_away: Arc::default(),
+            targets_unavailable: Arc::default(),
             not_ready: Arc::default(),
             refuses: Arc::default(),
         }
@@ -183,7 +182,7 @@ impl World {
 
     fn permit(&self, entry: &str, namespace: &str) {
         let mut ledger = self.ledger.lock().unwrap();
-        let known = Known { permit: permit(entry, namespace), state: EntryState::Permitted, claim: None, report: None, fenced: false };
+        let known = FakeEntry { permit: permit(entry, namespace), state: EntryState::Permitted, claim: None, report: None, fenced: false };
         ledger.entries.insert(entry.into(), known);
         ledger.changes.push((entry.into(), EntryState::Permitted));
     }
@@ -200,15 +199,15 @@ impl World {
         self.ledger.lock().unwrap().entries[&EntryId::from(entry)].state
     }
 
-    fn tell(&self, what: &str) {
+    fn record_call(&self, what: &str) {
         let holder =
             self.locks.holder(&scope()).map_or("unlocked", |holder| if holder.starts_with("picket/") { "locked" } else { "foreign" });
-        self.told.lock().unwrap().push(format!("{what}, {holder}"));
+        self.calls.lock().unwrap().push(format!("{what}, {holder}"));
     }
 
-    /// What happened since it was last asked.
-    fn told(&self) -> Vec<String> {
-        std::mem::take(&mut *self.told.lock().unwrap())
+    /// Returns the recorded calls and clears them.
+    fn calls(&self) -> Vec<String> {
+        std::mem::take(&mut *self.calls.lock().unwrap())
     }
 
     fn pass_ms(&self, ms: u64) {
@@ -244,11 +243,11 @@ impl Coordinator for World {
     async fn submit(&self, _request_id: RequestId, command: Command) -> PortResult<Answer> {
         match &command {
             Command::Register | Command::UploadJournal { .. } => {}
-            Command::Claim { .. } => self.tell("claim"),
-            Command::Report { .. } => self.tell("report"),
-            Command::FenceRaised { .. } => self.tell("fences raised"),
-            Command::Withdraw { why, .. } => self.tell(&format!("withdraw ({why})")),
-            other => panic!("an actuator does not say {other:?}"),
+            Command::Claim { .. } => self.record_call("claim"),
+            Command::Report { .. } => self.record_call("report"),
+            Command::FenceRaised { .. } => self.record_call("fences raised"),
+            Command::Withdraw { why, .. } => self.record_call(&format!("withdraw ({why})")),
+            other => panic!("unexpected command {other:?}"),
         }
         let mut ledger = self.ledger.lock().unwrap();
         match command {
@@ -282,7 +281,7 @@ impl Coordinator for World {
                     (EntryState::Claimed, Report::Applied { .. }) => EntryState::Observing,
                     (EntryState::Claimed, Report::NoEffect { .. }) => EntryState::Failed,
                     (EntryState::Claimed, Report::CannotTell { .. }) => EntryState::Indeterminate,
-                    // A late one changes no state.
+                    // A late report does not change the state.
                     (state, _) => state,
                 };
                 known.report = Some(report);
@@ -352,7 +351,7 @@ impl Coordinator for World {
 
 impl RemediationExecutor for World {
     async fn prepare(&self, _work: &Work) -> PortResult<Before> {
-        self.tell("read");
+        self.record_call("read");
         if self.not_ready.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok() {
             return Err(PortError::Unavailable { what: "the merge".into(), why: "its checks are not green yet".into() });
         }
@@ -363,31 +362,31 @@ impl RemediationExecutor for World {
     }
 
     async fn execute(&self, _claimed: &ClaimedAction, _before: &Before, _now: Timestamp) -> PortResult<Receipt> {
-        self.tell("write");
+        self.record_call("write");
         Ok(Receipt::default())
     }
 
     async fn prove(&self, _: &EntryId, _: FencingToken, _: &Work, _: &Before, _: Timestamp) -> PortResult<Proof> {
-        self.tell("prove");
+        self.record_call("prove");
         Ok(Proof::Absence)
     }
 
     async fn fence(&self, _: &Work, token: FencingToken) -> PortResult<()> {
-        self.tell(&format!("fence {token}"));
+        self.record_call(&format!("fence {token}"));
         Ok(())
     }
 
     async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
-        self.tell(&format!("fence all {token}"));
-        if self.sinks_away.load(Ordering::SeqCst) {
+        self.record_call(&format!("fence all {token}"));
+        if self.targets_unavailable.load(Ordering::SeqCst) {
             return Err(PortError::Unavailable { what: "cluster".into(), why: "away".into() });
         }
         Ok(())
     }
 
     async fn abandon(&self, _: &Work) -> PortResult<()> {
-        self.tell("abandon");
-        if self.sinks_away.load(Ordering::SeqCst) {
+        self.record_call("abandon");
+        if self.targets_unavailable.load(Ordering::SeqCst) {
             return Err(PortError::Unavailable { what: "forge".into(), why: "away".into() });
         }
         Ok(())
@@ -402,12 +401,12 @@ async fn foreign(world: &World, name: &str) -> InMemoryOuterLock {
 }
 
 #[tokio::test]
-async fn the_lock_is_taken_before_the_claim_and_given_back_when_it_is_resolved() {
+async fn holds_lock_from_claim_until_resolution() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
+    assert_eq!(world.calls(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.locks.holder(&scope()), None, "the ledger says that the claim is resolved");
     let intent = world.audit.read(1, 1).await.unwrap().remove(0).entry;
@@ -415,7 +414,7 @@ async fn the_lock_is_taken_before_the_claim_and_given_back_when_it_is_resolved()
 }
 
 #[tokio::test]
-async fn without_the_lock_nothing_is_claimed_and_no_other_permit_is_held_up() {
+async fn unavailable_lock_blocks_only_its_permit() {
     let world = World::new();
     let mut actuator = world.actuator();
     let lock = foreign(&world, "shop").await;
@@ -424,16 +423,16 @@ async fn without_the_lock_nothing_is_claimed_and_no_other_permit_is_held_up() {
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.told(), ["read, foreign", "claim, foreign", "write, foreign", "report, foreign"], "act-2 went on alone");
+    assert_eq!(world.calls(), ["read, foreign", "claim, foreign", "write, foreign", "report, foreign"], "act-2 went on alone");
     assert_eq!((world.state("act-1"), world.state("act-2")), (EntryState::Permitted, EntryState::Observing));
-    assert_eq!(world.audited("waits_for_outer_lock").await, 1, "said once, not at every step");
+    assert_eq!(world.audited("waits_for_outer_lock").await, 1, "the wait is audited only once");
     lock.release(&scope(), "deploy-17").await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
+    assert_eq!(world.calls(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
 }
 
 #[tokio::test]
-async fn a_permit_that_ends_while_it_waits_is_dropped() {
+async fn drops_permit_that_expires_while_waiting() {
     let world = World::new();
     let mut actuator = world.actuator();
     let lock = foreign(&world, "shop").await;
@@ -443,50 +442,50 @@ async fn a_permit_that_ends_while_it_waits_is_dropped() {
     world.step(&mut actuator).await.unwrap();
     lock.release(&scope(), "deploy-17").await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), Vec::<String>::new());
+    assert_eq!(world.calls(), Vec::<String>::new());
     assert_eq!(world.locks.holder(&scope()), None);
 }
 
 #[tokio::test]
-async fn a_server_that_does_not_answer_blocks_the_claim_until_it_does() {
+async fn lock_server_outage_delays_claim() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.locks.set_stopped(true);
     world.permit("act-1", "shop");
     world.permit("act-2", "pay");
     assert!(matches!(world.step(&mut actuator).await, Err(PortError::Unavailable { .. })));
-    assert_eq!(world.told(), Vec::<String>::new());
+    assert_eq!(world.calls(), Vec::<String>::new());
     world.locks.set_stopped(false);
     world.step(&mut actuator).await.unwrap();
     assert_eq!([world.state("act-1"), world.state("act-2")], [EntryState::Observing; 2], "a failed step forgets no permit");
 }
 
 #[tokio::test]
-async fn what_the_target_refuses_is_withdrawn_with_the_reason() {
+async fn withdraws_work_that_target_refuses() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.refuses.store(true, Ordering::SeqCst);
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), ["read, locked", "withdraw (Deployment shop/cart: an autoscaler sets its replicas), unlocked"]);
+    assert_eq!(world.calls(), ["read, locked", "withdraw (Deployment shop/cart: an autoscaler sets its replicas), unlocked"]);
     assert_eq!((world.state("act-1"), world.audited("not_claimed").await), (EntryState::Cancelled, 1));
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), Vec::<String>::new());
+    assert_eq!(world.calls(), Vec::<String>::new());
 }
 
 #[tokio::test]
-async fn a_refused_claim_gives_the_lock_back() {
+async fn refused_claim_releases_lock() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.claims(Claims::Refused);
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), ["read, locked", "claim, locked"]);
+    assert_eq!(world.calls(), ["read, locked", "claim, locked"]);
     assert_eq!(world.locks.holder(&scope()), None);
 }
 
 #[tokio::test]
-async fn an_unanswered_claim_goes_out_again_only_under_the_lock_that_it_was_made_under() {
+async fn retries_claim_only_under_original_lock() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.claims(Claims::Unanswered { committed: false });
@@ -494,64 +493,64 @@ async fn an_unanswered_claim_goes_out_again_only_under_the_lock_that_it_was_made
     world.step(&mut actuator).await.unwrap_err();
     world.pass_ms(TTL_MS * 2 / 3);
     world.step(&mut actuator).await.unwrap_err();
-    assert_eq!(world.told(), ["read, locked", "claim, locked", "claim, locked"]);
+    assert_eq!(world.calls(), ["read, locked", "claim, locked", "claim, locked"]);
     world.pass_ms(TTL_MS * 2 / 3);
     world.step(&mut actuator).await.unwrap_err();
-    assert_eq!(world.told(), ["claim, locked"], "the steps renew it");
+    assert_eq!(world.calls(), ["claim, locked"], "the steps renew it");
     world.locks.revoke(&scope());
     let _lock = foreign(&world, "shop").await;
     world.pass_ms(TTL_MS * 2 / 3);
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.told(), Vec::<String>::new(), "losing it blocks the claim");
+    assert_eq!(world.calls(), Vec::<String>::new(), "losing it blocks the claim");
     world.claims(Claims::Confirmed);
     world.set("act-1", EntryState::Expired);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), Vec::<String>::new());
+    assert_eq!(world.calls(), Vec::<String>::new());
     assert_eq!(world.audited("outer_lock_lost").await, 1);
 }
 
 #[tokio::test]
-async fn a_claim_that_was_taken_while_the_lock_was_lost_is_proven_and_never_written() {
+async fn proves_claim_without_writing_after_lock_loss() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.claims(Claims::Unanswered { committed: true });
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
-    world.told();
+    world.calls();
     world.locks.revoke(&scope());
     world.pass_ms(TTL_MS * 2 / 3);
     world.claims(Claims::Confirmed);
     world.step(&mut actuator).await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), ["prove, unlocked", "report, unlocked"]);
+    assert_eq!(world.calls(), ["prove, unlocked", "report, unlocked"]);
     assert_eq!(world.state("act-1"), EntryState::Failed);
 }
 
 #[tokio::test]
-async fn no_write_is_started_that_the_lock_may_not_outlast() {
+async fn skips_write_that_may_outlast_lock() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.claims(Claims::Unanswered { committed: true });
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
-    world.told();
-    // The server is silent, so nothing prolongs; the claim's answer comes when less than a write's timeout is left.
+    world.calls();
+    // The lock server is down, so renewal fails. The claim is confirmed with less than one write timeout left.
     world.locks.set_stopped(true);
     world.pass_ms(TTL_MS - WRITE_MS.unsigned_abs() + 1);
     world.claims(Claims::Confirmed);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), ["claim, locked", "prove, locked", "report, locked"]);
+    assert_eq!(world.calls(), ["claim, locked", "prove, locked", "report, locked"]);
 }
 
 #[tokio::test]
-async fn an_indeterminate_claim_keeps_its_lock_until_a_person_resolves_it() {
+async fn indeterminate_claim_keeps_lock_until_resolved() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    // What a person sees may still change: the ledger alone says when it is over.
+    // Only the ledger decides when the claim is resolved.
     world.ledger.lock().unwrap().changes.pop();
     world.set("act-1", EntryState::Indeterminate);
     for _ in 0..4 {
@@ -565,22 +564,22 @@ async fn an_indeterminate_claim_keeps_its_lock_until_a_person_resolves_it() {
 }
 
 #[tokio::test]
-async fn after_a_crash_the_claim_is_proven_and_the_old_lock_ends_by_its_ttl() {
+async fn crash_recovery_proves_claim_and_waits_for_lock_ttl() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.claims(Claims::Unanswered { committed: true });
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     drop(actuator);
-    world.told();
+    world.calls();
     world.claims(Claims::Confirmed);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), ["prove, locked", "report, locked"], "proving needs no lock: it writes nothing but the fence");
+    assert_eq!(world.calls(), ["prove, locked", "report, locked"], "proving needs no lock: it writes nothing but the fence");
     world.permit("act-2", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), Vec::<String>::new(), "the dead life's lock excludes the new one as it does anybody");
+    assert_eq!(world.calls(), Vec::<String>::new(), "the crashed process's lock also blocks its successor");
     world.pass_ms(TTL_MS);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
+    assert_eq!(world.calls(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
 }

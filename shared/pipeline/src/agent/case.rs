@@ -38,7 +38,7 @@ enum Stage {
 
 /// The next step after a diagnosis.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Progress {
+pub(super) enum NextStep {
     Propose(Action),
     Abstain(String),
     Exhausted(String),
@@ -65,7 +65,7 @@ pub struct Case {
     since: Timestamp,
     stage: Stage,
     /// Whether the remedy is in its cooldown. The agent then pages a person without delay, because it cannot help for now.
-    barred: bool,
+    in_cooldown: bool,
     tried: BTreeSet<RemediationKind>,
     /// The actions that the cluster would refuse, each with the reason and the time until which the agent does not propose it again. `None`
     /// means never again: a person had approved the action.
@@ -89,7 +89,7 @@ impl Case {
             next_at: first_at,
             since: now,
             stage: Stage::Diagnose,
-            barred: false,
+            in_cooldown: false,
             tried: BTreeSet::new(),
             not_possible: BTreeMap::new(),
             recovered: None,
@@ -143,21 +143,21 @@ impl Case {
         u32::try_from(hit.len().max(1)).unwrap_or(u32::MAX)
     }
 
-    pub(super) fn next_step(&self, diagnosis: &Diagnosis) -> Progress {
+    pub(super) fn next_step(&self, diagnosis: &Diagnosis) -> NextStep {
         match &diagnosis.verdict {
-            Verdict::Abstained { why: Abstention::TooEarly { why } } => Progress::Abstain(why.clone()),
-            Verdict::Abstained { why } => Progress::Abstain(format!("{why:?}")),
-            Verdict::Cause { action: None, cause, .. } => Progress::Abstain(format!("{cause} has no remedy that can be sized here")),
+            Verdict::Abstained { why: Abstention::TooEarly { why } } => NextStep::Abstain(why.clone()),
+            Verdict::Abstained { why } => NextStep::Abstain(format!("{why:?}")),
+            Verdict::Cause { action: None, cause, .. } => NextStep::Abstain(format!("{cause} has no remedy that can be sized here")),
             Verdict::Cause { cause, .. } if cause.agent() != self.incident.agent => {
-                Progress::Abstain(format!("{cause} is the {} agent's business", cause.agent()))
+                NextStep::Abstain(format!("{cause} is handled by the {} agent", cause.agent()))
             }
             Verdict::Cause { action: Some(action), .. } if self.tried.contains(&action.kind()) => {
-                Progress::Exhausted(format!("{} was tried and did not help", action.kind()))
+                NextStep::Exhausted(format!("{} was tried and did not help", action.kind()))
             }
             Verdict::Cause { action: Some(action), .. } => match self.not_possible.get(&action.kind()) {
-                Some((why, None)) => Progress::Exhausted(format!("not done: {why}")),
-                Some((why, Some(until))) if diagnosis.at < *until => Progress::Abstain(format!("not done: {why}")),
-                _ => Progress::Propose(action.clone()),
+                Some((why, None)) => NextStep::Exhausted(format!("not done: {why}")),
+                Some((why, Some(until))) if diagnosis.at < *until => NextStep::Abstain(format!("not done: {why}")),
+                _ => NextStep::Propose(action.clone()),
             },
         }
     }
@@ -167,15 +167,15 @@ impl Case {
     }
 
     pub(super) const fn wait(&mut self) {
-        (self.stage, self.barred, self.needs_person_since) = (Stage::Waiting, false, None);
+        (self.stage, self.in_cooldown, self.needs_person_since) = (Stage::Waiting, false, None);
     }
 
-    pub(super) const fn bar(&mut self) {
-        self.barred = true;
+    pub(super) const fn mark_cooldown(&mut self) {
+        self.in_cooldown = true;
     }
 
     /// Processes a change of this case's ledger entry.
-    pub(super) fn take_state(&mut self, entry: &LedgerEntry, now: Timestamp, attempts_max: u32) {
+    pub(super) fn apply_entry(&mut self, entry: &LedgerEntry, now: Timestamp, attempts_max: u32) {
         use EntryState as S;
         let has_rule = |rule| entry.violations.iter().any(|violation| violation.rule == rule);
         self.decision = Some(match (&entry.outcome, entry.helped()) {
@@ -222,7 +222,7 @@ impl Case {
     pub(super) fn needs_person(&self, now: Timestamp, page_after_ms: i64) -> bool {
         let stuck = match self.stage {
             Stage::Done => true,
-            Stage::Diagnose if self.barred => true,
+            Stage::Diagnose if self.in_cooldown => true,
             // Waiting for a self-healing fault or for a model's answer counts as progress, but only for a limited time.
             Stage::Diagnose if self.waits_on_purpose() => now.since_ms(self.since) >= 2 * page_after_ms,
             Stage::Diagnose => now.since_ms(self.since) >= page_after_ms,
@@ -249,7 +249,7 @@ impl Case {
 }
 
 /// Returns whether the incident of a proposal is still open; `None` if this agent does not know the incident.
-pub(super) fn is_still_there(cases: &BTreeMap<IncidentId, Case>, proposal: &Proposal) -> Option<bool> {
+pub(super) fn is_incident_open(cases: &BTreeMap<IncidentId, Case>, proposal: &Proposal) -> Option<bool> {
     if let Some(own) = cases.get(&proposal.incident) {
         return Some(own.is_open());
     }
@@ -328,17 +328,17 @@ mod tests {
     }
 
     #[test]
-    fn an_approved_act_is_needed_as_long_as_its_incident_lasts() {
+    fn approved_action_is_needed_while_incident_is_open() {
         let mut one = case();
         one.incident.anomalies = vec![anomaly(Symptom::LatencyHigh, 60)];
         let mut cases = BTreeMap::from([("i".into(), one)]);
-        assert_eq!(is_still_there(&cases, &proposal("i")), Some(true));
-        assert_eq!(is_still_there(&cases, &proposal("of an earlier life")), Some(true), "the same trouble by another name");
+        assert_eq!(is_incident_open(&cases, &proposal("i")), Some(true));
+        assert_eq!(is_incident_open(&cases, &proposal("before restart")), Some(true), "the same incident with a new id");
         let other = Proposal { symptoms: vec![Symptom::DiskFilling], ..proposal("another") };
-        assert_eq!(is_still_there(&cases, &other), None);
+        assert_eq!(is_incident_open(&cases, &other), None);
         cases.values_mut().for_each(|case| case.incident.status = IncidentStatus::Resolved);
-        assert_eq!(is_still_there(&cases, &proposal("i")), Some(false));
-        assert_eq!(is_still_there(&cases, &proposal("of an earlier life")), None, "it may not have seen it yet");
+        assert_eq!(is_incident_open(&cases, &proposal("i")), Some(false));
+        assert_eq!(is_incident_open(&cases, &proposal("before restart")), None, "it may not have seen it yet");
     }
 
     fn withdrawn(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_cluster_would_not_have_is_told_and_not_asked_for_at_once_again() {
+    fn reports_impossible_action_and_delays_retry() {
         let found = |at| Diagnosis {
             at: Timestamp(at),
             verdict: Verdict::Cause {
@@ -383,11 +383,11 @@ mod tests {
         };
         let why = "not done: the HorizontalPodAutoscaler cart sets its replicas".to_owned();
         let mut case = case();
-        case.take_state(&withdrawn(LimitRule::NotPossible, None), Timestamp(1_000), 4);
-        assert_eq!((case.decision.clone(), case.next_step(&found(2_000))), (Some(why.clone()), Progress::Abstain(why.clone())));
-        assert!(matches!(case.next_step(&found(1_000 + NOT_POSSIBLE_MS)), Progress::Propose(_)), "a rollout may be over by then");
-        case.take_state(&withdrawn(LimitRule::NotPossible, Some("human:kim")), Timestamp(1_000), 4);
-        assert_eq!(case.next_step(&found(1_000 + NOT_POSSIBLE_MS)), Progress::Exhausted(why), "nobody is asked the same thing twice");
+        case.apply_entry(&withdrawn(LimitRule::NotPossible, None), Timestamp(1_000), 4);
+        assert_eq!((case.decision.clone(), case.next_step(&found(2_000))), (Some(why.clone()), NextStep::Abstain(why.clone())));
+        assert!(matches!(case.next_step(&found(1_000 + NOT_POSSIBLE_MS)), NextStep::Propose(_)), "a rollout may be over by then");
+        case.apply_entry(&withdrawn(LimitRule::NotPossible, Some("human:kim")), Timestamp(1_000), 4);
+        assert_eq!(case.next_step(&found(1_000 + NOT_POSSIBLE_MS)), NextStep::Exhausted(why), "approval is not requested twice");
     }
 
     fn abstained(why: Abstention) -> Diagnosis {
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_that_is_back_is_worked_on_again() {
+    fn resumes_work_on_reopened_incident() {
         let mut case = case();
         case.give_up();
         assert!(!case.is_due(Timestamp(60_000)));
@@ -420,25 +420,25 @@ mod tests {
     }
 
     #[test]
-    fn alerts_for_information_wake_nobody() {
+    fn info_alerts_do_not_page() {
         let alert = |level: Level| Anomaly { detector: DetectorKind::Alert, score: level.score(), ..anomaly(Symptom::CpuHigh, 0) };
         let mut case = case();
         case.give_up();
         case.incident.anomalies = vec![alert(Level::Info)];
         assert!(!case.needs_person(Timestamp(600_000), 30_000));
         case.incident.anomalies.push(alert(Level::Warning));
-        assert!(case.needs_person(Timestamp(600_000), 30_000), "a warning is beside it");
+        assert!(case.needs_person(Timestamp(600_000), 30_000), "a warning also fires");
     }
 
     #[test]
-    fn a_recovery_that_does_not_last_is_no_end() {
+    fn relapse_reopens_case() {
         let anomaly = |last_seen_s| anomaly(Symptom::MemoryHigh, last_seen_s);
         let mut case = case();
         case.give_up();
         case.recovered = Some((Timestamp(100_000), RemediationKind::RolloutRestart));
         case.incident.anomalies = vec![anomaly(95)];
         case.relapse(Timestamp(105_000), 5_000);
-        assert!(!case.is_due(Timestamp(105_000)), "an echo of before");
+        assert!(!case.is_due(Timestamp(105_000)), "the symptom predates the recovery");
         case.incident.anomalies = vec![anomaly(120)];
         case.relapse(Timestamp(120_000), 60_000);
         assert!(!case.is_due(Timestamp(120_000)), "its callers have not reported twice yet");
@@ -448,22 +448,22 @@ mod tests {
     }
 
     #[test]
-    fn a_person_is_asked_at_once_when_the_remedy_is_barred() {
+    fn pages_immediately_during_cooldown() {
         let mut case = case();
-        case.bar();
+        case.mark_cooldown();
         assert!(case.needs_person(Timestamp(1_000), 30_000));
         case.wait();
         assert!(!case.needs_person(Timestamp(40_000), 30_000), "it was allowed after all");
     }
 
     #[test]
-    fn what_is_still_watched_says_so_and_proposes_nothing() {
+    fn abstains_while_it_is_too_early() {
         let watched = abstained(Abstention::TooEarly { why: "watched for 3 of 14 days".into() });
-        assert_eq!(case().next_step(&watched), Progress::Abstain("watched for 3 of 14 days".into()));
+        assert_eq!(case().next_step(&watched), NextStep::Abstain("watched for 3 of 14 days".into()));
     }
 
     #[test]
-    fn nobody_is_woken_soon_for_what_is_expected_to_heal_by_itself() {
+    fn delays_page_for_self_healing_fault() {
         let mut case = case();
         case.diagnosis = Some(abstained(Abstention::UnknownCause));
         assert!(case.needs_person(Timestamp(30_000), 30_000));

@@ -1,9 +1,9 @@
 //! An agent's view of one cluster.
 
 use super::left_open::{SEEN_AFTER_MS, SEEN_AFTER_REPORTS};
-use super::told::Told;
+use super::facts_cache::FactsCache;
 use super::{AgentProfile, AgentSettings};
-use crate::intake::{Intake, Past};
+use crate::intake::{Intake, BacklogTicker};
 use crate::topics;
 use picket_core::calibration::Reliability;
 use picket_core::facts::ClusterFacts;
@@ -32,19 +32,19 @@ pub(super) struct ClusterView {
     detector: Detector,
     correlator: Correlator,
     graph: Arc<ServiceGraph>,
-    told: Told,
+    facts_cache: FactsCache,
     graph_revision: u64,
     names_revision: u64,
-    looked: Option<Look>,
+    last_tick: Option<Tick>,
     /// The time since which the telemetry is current.
     live_since: Option<Timestamp>,
     /// Whether the incidents from before the restart have been handled.
     took_over: bool,
 }
 
-/// The time of a look at the baselines, and the newest telemetry at that time.
+/// The time of a baseline update, and the newest telemetry at that time.
 #[derive(Copy, Clone, Debug)]
-struct Look {
+struct Tick {
     at: Timestamp,
     newest: Timestamp,
 }
@@ -65,17 +65,17 @@ impl ClusterView {
                 cluster.clone(),
             ),
             graph: Arc::default(),
-            told: Told::default(),
+            facts_cache: FactsCache::default(),
             graph_revision: 0,
             names_revision: 0,
-            looked: None,
+            last_tick: None,
             live_since: None,
             took_over: false,
         }
     }
 
     /// Returns true once every lasting problem has a new incident after a restart, until [`Self::take_over`] is called.
-    pub(super) fn has_seen_what_lasts(&mut self, now: Timestamp) -> bool {
+    pub(super) fn is_ready_to_take_over(&mut self, now: Timestamp) -> bool {
         let seen_after_ms = SEEN_AFTER_MS.max(SEEN_AFTER_REPORTS * self.interval_ms());
         !self.took_over && now.since_ms(*self.live_since.get_or_insert(now)) >= seen_after_ms
     }
@@ -96,16 +96,16 @@ impl ClusterView {
     }
 
     /// Returns an open incident with an impact that belongs to another agent.
-    pub(super) fn trouble(&self, kind: AgentKind) -> Option<&Incident> {
+    pub(super) fn other_incident(&self, kind: AgentKind) -> Option<&Incident> {
         self.correlator.open().find(|i| i.agent != kind && i.anomalies.iter().any(|a| has_impact(a.symptom)))
     }
 
     pub(super) fn facts(&self) -> Option<&ClusterFacts> {
-        self.told.facts.as_deref()
+        self.facts_cache.facts.as_deref()
     }
 
     pub(super) fn readings(&self, service: &ServiceId) -> Option<&Readings> {
-        self.told.readings.get(service)
+        self.facts_cache.readings.get(service)
     }
 
     /// Reads the observer's latest graph, names and facts. Unreadable values are skipped, and the earlier ones stay valid.
@@ -122,7 +122,7 @@ impl ClusterView {
                 self.detector.know(names);
             }
         }
-        self.told.refresh(bus, &self.cluster).await
+        self.facts_cache.refresh(bus, &self.cluster).await
     }
 
     /// Returns the telemetry that belongs to no workload.
@@ -131,32 +131,32 @@ impl ClusterView {
     }
 
     /// Reads telemetry, and updates the baselines and the correlation when they are due.
-    pub(super) async fn look<B: Bus>(
+    pub(super) async fn detect<B: Bus>(
         &mut self,
         bus: &B,
         settings: &AgentSettings,
         profile: &AgentProfile,
         now: Timestamp,
     ) -> PortResult<Vec<IncidentEvent>> {
-        let mut past = (!self.is_live(now)).then(|| Past::new(self.looked.map(|look| look.at), settings.tick_ms, now));
+        let mut backlog = (!self.is_live(now)).then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
         let detector = &mut self.detector;
         let take = |signal: &Signal| {
-            if let Some(at) = past.as_mut().and_then(|past| past.passes(signal.at())) {
+            if let Some(at) = backlog.as_mut().and_then(|backlog| backlog.advance(signal.at())) {
                 detector.tick(at);
             }
             detector.observe(signal);
         };
         let signals = self.intake.drain(bus, take).await?;
-        if let Some(at) = past.and_then(|past| past.looked()) {
-            self.looked = Some(Look { at, newest: at });
+        if let Some(at) = backlog.and_then(|backlog| backlog.last_tick()) {
+            self.last_tick = Some(Tick { at, newest: at });
         }
         let Some(newest) = self.intake.newest() else { return Ok(Vec::new()) };
         // While old telemetry is read, the time of the telemetry counts instead of the current time.
         let data_now = if self.is_live(now) { now } else { newest.min(now) };
-        if self.looked.is_some_and(|last| !is_due(last, Look { at: data_now, newest }, signals == 0, settings.tick_ms)) {
+        if self.last_tick.is_some_and(|last| !is_due(last, Tick { at: data_now, newest }, signals == 0, settings.tick_ms)) {
             return Ok(Vec::new());
         }
-        self.looked = Some(Look { at: data_now, newest });
+        self.last_tick = Some(Tick { at: data_now, newest });
         let mut anomalies = self.detector.tick(data_now);
         let seen = self.detector.seen_until(data_now);
         let services: Vec<_> = self.detector.services().cloned().collect();
@@ -168,14 +168,14 @@ impl ClusterView {
         self.correlator.keep_pace(self.detector.interval_ms());
         self.correlator.note_vouching(self.detector.vouching(data_now));
         let before = self.correlator.suppressed();
-        let events = self.correlator.ingest(&anomalies, &self.graph, self.told.facts.as_deref(), seen, data_now);
+        let events = self.correlator.ingest(&anomalies, &self.graph, self.facts_cache.facts.as_deref(), seen, data_now);
         let more = self.correlator.suppressed() - before;
         if more > 0 {
             let (cluster, open) = (self.cluster.as_str(), self.correlator.open().count());
             tracing::warn!(
                 cluster,
                 open,
-                "a storm: {more} further troubles are told within the incidents that are open, not as incidents of their own"
+                "incident storm: {more} more problems were merged into open incidents"
             );
         }
         Ok(events)
@@ -184,7 +184,7 @@ impl ClusterView {
     /// Returns the readings from telemetry, completed with values from the cluster's API.
     fn readings_of(&self, service: &ServiceId, now: Timestamp) -> Readings {
         let seen = self.detector.readings(service, now);
-        let Some(known) = self.told.readings.get(service) else { return seen };
+        let Some(known) = self.facts_cache.readings.get(service) else { return seen };
         Readings {
             memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
             cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
@@ -223,7 +223,7 @@ impl ClusterView {
         changes.extend(own.iter().filter(|c| c.service.cluster == self.cluster).cloned());
         DiagnosisContext {
             graph: self.graph.clone(),
-            facts: self.told.facts.clone(),
+            facts: self.facts_cache.facts.clone(),
             changes,
             readings: services.into_iter().map(|s| (s.clone(), self.readings_of(&s, now))).collect(),
             now: self.seen_until(now),
@@ -233,9 +233,8 @@ impl ClusterView {
     }
 }
 
-/// Returns whether the next look is due. Senders report at a fixed interval, so a look right after a report sees new data at the earliest
-/// time. A look at independent times would be late by half an interval on average.
-fn is_due(last: Look, now: Look, all_in: bool, tick_ms: i64) -> bool {
+/// Returns whether the next tick is due. Senders report at a fixed interval, so ticks follow their reports. An independent timer would see new data half an interval later on average.
+fn is_due(last: Tick, now: Tick, all_in: bool, tick_ms: i64) -> bool {
     let since_ms = now.at.since_ms(last.at);
     let reported = now.newest.since_ms(last.newest) >= tick_ms;
     if reported && all_in { 10 * since_ms >= 8 * tick_ms } else { since_ms >= if reported { tick_ms } else { tick_ms + tick_ms / 2 } }
@@ -251,14 +250,14 @@ mod tests {
     use picket_detection::DetectionSettings;
 
     #[test]
-    fn it_looks_as_soon_as_a_report_is_in() {
-        let last = Look { at: Timestamp(10_600), newest: Timestamp(10_000) };
-        let due = |at: i64, newest: i64, all_in: bool| is_due(last, Look { at: Timestamp(at), newest: Timestamp(newest) }, all_in, 5_000);
+    fn ticks_as_soon_as_report_arrives() {
+        let last = Tick { at: Timestamp(10_600), newest: Timestamp(10_000) };
+        let due = |at: i64, newest: i64, all_in: bool| is_due(last, Tick { at: Timestamp(at), newest: Timestamp(newest) }, all_in, 5_000);
         assert!(!due(15_300, 15_000, false), "it is still coming in");
         assert!(due(15_300, 15_000, true));
-        assert!(!due(12_000, 15_000, true), "two reports at once are no reason to look twice");
-        assert!(due(15_600, 15_000, false), "telemetry that never pauses is looked at all the same");
-        assert!(!due(16_000, 10_000, true) && due(18_100, 10_000, true), "without a report a little later: silence is news, too");
+        assert!(!due(12_000, 15_000, true), "two simultaneous reports cause only one tick");
+        assert!(due(15_600, 15_000, false), "continuous telemetry still causes ticks");
+        assert!(!due(16_000, 10_000, true) && due(18_100, 10_000, true), "without a report, the tick is only delayed");
     }
 
     fn settings(cluster: &ClusterName) -> AgentSettings {
@@ -278,7 +277,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_names_that_the_observer_publishes_lead_telemetry_to_its_workload() {
+    async fn attributes_telemetry_by_published_names() {
         let cluster = ClusterName::from("east");
         let settings = settings(&cluster);
         let mut view = ClusterView::new(&cluster, AgentKind::Sre, &settings);
@@ -294,7 +293,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_past_that_is_there_at_once_teaches_the_baselines_interval_by_interval() {
+    async fn backlog_updates_baselines_once_per_interval() {
         let (cluster, bus) = (ClusterName::from("east"), InMemoryBus::default());
         let settings = settings(&cluster);
         let start = Timestamp(1_797_988_380_000);
@@ -315,7 +314,7 @@ mod tests {
         let mut view = ClusterView::new(&cluster, AgentKind::Sre, &settings);
         let profile =
             AgentProfile { kind: AgentKind::Sre, findings: |_, _, _, _| Vec::new(), monthly_saving_usd: |_, _| None, patient: false };
-        view.look(&bus, &settings, &profile, start.plus_ms(60 * 30_000)).await.unwrap();
+        view.detect(&bus, &settings, &profile, start.plus_ms(60 * 30_000)).await.unwrap();
         let memory = view.detector.series_of(&workload).into_iter().find(|series| series.name.contains("memory")).unwrap();
         assert!(memory.points.len() >= 58 && memory.sigma.is_some(), "{} points", memory.points.len());
     }

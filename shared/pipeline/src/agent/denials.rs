@@ -1,4 +1,4 @@
-//! What people have denied. The coordinator refuses it anyway; whoever remembers does not ask, and can look for another remedy.
+//! Tracks the actions that operators have denied. The coordinator would refuse them anyway, but this lets the agent try another remedy instead.
 
 use picket_core::action::{Action, RemediationKind};
 use picket_core::cause::Cause;
@@ -10,7 +10,7 @@ use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-/// Denials that are remembered: beyond these the oldest are let go.
+/// Maximum number of denials. The oldest are dropped first.
 const REMEMBERED_MAX: usize = 1_000;
 
 #[derive(Debug)]
@@ -25,15 +25,15 @@ struct Denial {
 #[derive(Debug, Default)]
 pub(super) struct Denials(VecDeque<Denial>);
 
-/// A person said no to it, or had done so before it was proposed.
+/// Returns true if an operator denied this entry or an earlier proposal of its action.
 pub(super) fn is_denied(entry: &LedgerEntry) -> bool {
     let by_person = |rule| matches!(rule, LimitRule::DeniedByHuman | LimitRule::DeniedBefore);
     entry.state == EntryState::Denied && entry.violations.iter().any(|v| by_person(v.rule))
 }
 
 impl Denials {
-    /// Remembers the entry when a person denied it.
-    pub(super) fn hear(&mut self, entry: &LedgerEntry) {
+    /// Records the entry if an operator denied it.
+    pub(super) fn record(&mut self, entry: &LedgerEntry) {
         if !is_denied(entry) {
             return;
         }
@@ -50,11 +50,10 @@ impl Denials {
         }
     }
 
-    /// Whether a person denied this kind of act for this trouble.
+    /// Returns whether an operator denied this kind of action for this incident.
     ///
-    /// An agent that starts anew gives the same trouble another id. What was denied for an incident that is not `known` therefore counts
-    /// as well, when the trouble had begun by then and has the same cause.
-    pub(super) fn stand_against(&self, incident: &Incident, cause: Cause, action: &Action, known: impl Fn(&IncidentId) -> bool) -> bool {
+    /// Incidents get new ids when the agent restarts. A denial for an id that is not `known` therefore also applies if the incident has the same cause and began before the denial.
+    pub(super) fn is_denied_for(&self, incident: &Incident, cause: Cause, action: &Action, known: impl Fn(&IncidentId) -> bool) -> bool {
         self.0.iter().filter(|d| d.service == action.service && d.kind == action.kind()).any(|d| {
             let is_older_name = || !known(&d.incident) && d.cause == cause && incident.onset <= d.at;
             d.incident == incident.id || is_older_name()
@@ -88,18 +87,18 @@ mod tests {
     }
 
     #[test]
-    fn a_no_counts_for_its_trouble_under_whatever_name_an_agent_gives_it() {
+    fn denial_survives_change_of_incident_id() {
         let service = ServiceId::new("east", "shop", "cart");
         let (kind, cause) = (RemediationKind::RolloutRestart, Cause::StuckProcess);
         let denial = Denial { incident: "first".into(), service: service.clone(), kind, cause, at: Timestamp(100) };
         let denials = Denials([denial].into());
         let restart = Action { service: service.clone(), remediation: Remediation::RolloutRestart };
-        let stands = |incident, cause, known: &[&str]| denials.stand_against(&incident, cause, &restart, |id| known.contains(&id.as_str()));
-        assert!(stands(incident("first", 150), Cause::MemoryLeak, &["first"]), "the incident itself, whatever is found to be its cause");
-        assert!(!stands(incident("second", 50), cause, &["first", "second"]), "another incident of the same time");
-        assert!(stands(incident("second", 50), cause, &["second"]), "the same trouble, found again by an agent that started anew");
-        assert!(!stands(incident("second", 150), cause, &["second"]), "trouble that began after the no");
+        let applies = |incident, cause, known: &[&str]| denials.is_denied_for(&incident, cause, &restart, |id| known.contains(&id.as_str()));
+        assert!(applies(incident("first", 150), Cause::MemoryLeak, &["first"]), "the incident itself, whatever is found to be its cause");
+        assert!(!applies(incident("second", 50), cause, &["first", "second"]), "another incident of the same time");
+        assert!(applies(incident("second", 50), cause, &["second"]), "the same incident after a restart");
+        assert!(!applies(incident("second", 150), cause, &["second"]), "an incident that began after the denial");
         let quarantine = Action { service, remediation: Remediation::Quarantine };
-        assert!(!denials.stand_against(&incident("first", 50), cause, &quarantine, |_| true));
+        assert!(!denials.is_denied_for(&incident("first", 50), cause, &quarantine, |_| true));
     }
 }

@@ -1,4 +1,4 @@
-//! What became of acts: read from the bus, and written there when an act is graded, so that every agent and every later life has it.
+//! Stores the results of graded actions on the bus, so that all agents share them and they survive restarts.
 
 use super::case::Case;
 use picket_core::coordination::LedgerEntry;
@@ -12,7 +12,7 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Post-mortems that are remembered: beyond these the oldest are let go.
+/// Maximum number of post-mortems. The oldest are dropped first.
 const REMEMBERED_MAX: usize = 1_000;
 
 #[derive(Debug, Default)]
@@ -20,17 +20,16 @@ pub(super) struct Experience {
     by_topic: BTreeMap<String, PostMortem>,
     all: Arc<Vec<PostMortem>>,
     revision: u64,
-    /// Entries whose end was written: the ledger tells of some more than once.
+    /// Entries that already have a post-mortem. The ledger may report an entry more than once.
     written: BTreeSet<EntryId>,
 }
 
 impl Experience {
-    /// All of them.
     pub(super) fn all(&self) -> Arc<Vec<PostMortem>> {
         self.all.clone()
     }
 
-    /// Takes what is new on the bus. What cannot be read is left.
+    /// Reads new post-mortems from the bus, skipping invalid ones.
     pub(super) async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
         let news = bus.latest(PostMortem::TOPIC_PREFIX, self.revision).await?;
         if news.is_empty() {
@@ -50,7 +49,7 @@ impl Experience {
         Ok(())
     }
 
-    /// Adds one to what is known, once for each entry.
+    /// Publishes a post-mortem, at most once per entry.
     pub(super) async fn write<B: Bus>(&mut self, bus: &B, entry: &EntryId, one: PostMortem) -> PortResult<()> {
         if self.written.contains(entry) {
             return Ok(());
@@ -58,7 +57,7 @@ impl Experience {
         let topic = PostMortem::topic(&one.service, one.cause, one.remedy);
         let one = one.after(self.by_topic.get(&topic));
         bus.put(&topic, serde_json::to_vec(&one).expect("boundary types are plain data")).await?;
-        // Counted at once: the next end may be told of before the bus is read again.
+        // Update the cache now, because another action may end before the next refresh.
         self.by_topic.insert(topic, one);
         if self.written.len() >= REMEMBERED_MAX {
             self.written.clear();
@@ -68,7 +67,7 @@ impl Experience {
     }
 }
 
-/// Of an act that has come to its end with a grade that says whether it helped.
+/// Returns the post-mortem of a finished action, or `None` without a conclusive grade.
 pub(super) fn post_mortem(case: &Case, entry: &LedgerEntry, now: Timestamp) -> Option<PostMortem> {
     let Work::Do { action } = &entry.work else { return None };
     let outcome = entry.outcome.as_ref().filter(|_| matches!(entry.state, EntryState::Settled | EntryState::RolledBack))?;
@@ -113,7 +112,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_end_is_written_once_and_known_to_everybody_and_to_a_later_life() {
+    async fn post_mortem_is_written_once_and_shared() {
         let bus = InMemoryBus::default();
         let mut first = Experience::default();
         for (entry, at) in [("e-1", 1), ("e-1", 1), ("e-2", 2)] {

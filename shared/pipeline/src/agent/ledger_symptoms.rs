@@ -1,5 +1,4 @@
-//! The symptoms that a proposal may name. The nodes of a coordinator apply one log while they are upgraded one after another, and a node of an
-//! earlier release stops at a symptom that it cannot read.
+//! Filters the symptoms in a proposal. During a rolling upgrade, all coordinator nodes apply the same log, and an older node stops if it cannot parse a symptom.
 
 use picket_core::anomaly::Symptom;
 
@@ -7,7 +6,7 @@ use picket_core::anomaly::Symptom;
 const LAST_OF_FIRST_RELEASE: Symptom = Symptom::MetricUnusual;
 
 /// Leaves out the symptoms that a coordinator node of an earlier release cannot read.
-pub(super) fn readable_by_all(mut symptoms: Vec<Symptom>) -> Vec<Symptom> {
+pub(super) fn backward_compatible(mut symptoms: Vec<Symptom>) -> Vec<Symptom> {
     symptoms.retain(|symptom| *symptom <= LAST_OF_FIRST_RELEASE);
     symptoms
 }
@@ -19,6 +18,6 @@ mod tests {
     #[test]
     fn newer_symptoms_stay_out_of_the_coordinators_log() {
         let all = vec![Symptom::LatencyHigh, Symptom::MetricUnusual, Symptom::AlertFiring, Symptom::NodeUnavailable, Symptom::AlertsSilent];
-        assert_eq!(readable_by_all(all), [Symptom::LatencyHigh, Symptom::MetricUnusual]);
+        assert_eq!(backward_compatible(all), [Symptom::LatencyHigh, Symptom::MetricUnusual]);
     }
 }

@@ -21,8 +21,8 @@ pub(super) async fn resolve_left_open<B: Bus>(
     known: &BTreeMap<IncidentId, Case>,
     now: Timestamp,
 ) -> PortResult<()> {
-    for word in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await? {
-        let Ok(mut record) = serde_json::from_slice::<IncidentRecord>(&word.value) else { continue };
+    for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await? {
+        let Ok(mut record) = serde_json::from_slice::<IncidentRecord>(&value.value) else { continue };
         let is_from_api = record.is_from_api();
         let incident = &mut record.incident;
         let is_ours = !is_from_api && incident.agent == kind && incident.service.cluster == *cluster;
@@ -30,7 +30,7 @@ pub(super) async fn resolve_left_open<B: Bus>(
             continue;
         }
         (incident.status, incident.updated_at, record.needs_person_since) = (IncidentStatus::Resolved, now, None);
-        bus.put(&word.topic, serde_json::to_vec(&record).expect("boundary types are plain data")).await?;
+        bus.put(&value.topic, serde_json::to_vec(&record).expect("boundary types are plain data")).await?;
     }
     Ok(())
 }
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_incident_of_an_earlier_life_does_not_ask_for_a_person_for_ever() {
+    async fn resolves_incidents_from_before_restart() {
         let bus = InMemoryBus::default();
         let (mine, other) = (AgentKind::Sre, AgentKind::SecOps);
         let all =
@@ -82,8 +82,8 @@ mod tests {
         let known = BTreeMap::from([("known".into(), Case::new(incident("known", mine, "east"), Timestamp(0), Timestamp(0)))]);
         resolve_left_open(&bus, mine, &"east".into(), &known, Timestamp(9)).await.unwrap();
         let mut needing = Vec::new();
-        for word in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap() {
-            let record: IncidentRecord = serde_json::from_slice(&word.value).unwrap();
+        for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap() {
+            let record: IncidentRecord = serde_json::from_slice(&value.value).unwrap();
             assert_eq!(record.needs_person_since.is_some(), record.incident.status == IncidentStatus::Open);
             needing.extend(record.needs_person_since.map(|_| record.incident.id.to_string()));
         }

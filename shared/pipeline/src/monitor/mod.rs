@@ -1,16 +1,16 @@
 //! Grades an applied action by measurements, without a model (I10).
 //!
 //! The target and its callers are compared with their own state before the action. A deterioration counts against the action only if the
-//! rest of the cluster has not deteriorated too. Each look gives a yes or a no, and a sequential test decides when there are enough looks.
+//! rest of the cluster has not deteriorated too. Each sample gives a yes or a no, and a sequential test decides when there are enough samples.
 
-mod look;
+mod sample;
 mod sequential;
 #[cfg(test)]
 mod tests;
 
-pub use look::{Health, Look};
+pub use sample::{Health, Sample};
 
-use look::{ERRORS_WORSE, Word};
+use sample::{ERRORS_WORSE, SampleVerdict};
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::outcome::Outcome;
@@ -20,7 +20,6 @@ use sequential::PageTest;
 /// A watched action.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Watch {
-    /// The kind of the action.
     pub kind: RemediationKind,
     /// Whether it undoes an earlier action.
     pub undo: bool,
@@ -28,86 +27,86 @@ pub struct Watch {
     pub symptoms: Vec<Symptom>,
     /// The time at which it took effect (event time).
     pub applied_at: Timestamp,
-    /// The last look before the action.
-    pub before: Look,
-    /// The looks after the action, oldest first.
-    pub after: Vec<Look>,
+    /// The last sample before the action.
+    pub before: Sample,
+    /// The samples after the action, oldest first.
+    pub after: Vec<Sample>,
 }
 
-/// Looks within this time after a write are ignored, because pods are still being replaced.
+/// Samples within this time after a write are ignored, because pods are still being replaced.
 const SETTLE_MS: i64 = 15_000;
-/// The approximate minimum time between two looks. It bounds the number of looks in a window.
-const LOOK_MS: i64 = 5_000;
-/// The minimum number of looks for the bound of the harm test: those of ten minutes. Otherwise two bad looks in a row would be sufficient
+/// The approximate minimum time between two samples. It bounds the number of samples in a window.
+const SAMPLE_MS: i64 = 5_000;
+/// The minimum number of samples for the bound of the harm test: those of ten minutes. Otherwise two bad samples in a row would be sufficient
 /// in a short window.
-const LOOKS_FEWEST: f64 = 120.0;
-/// The probability that a look seems worse: by chance without a change, and after a real deterioration.
+const HARM_TEST_SAMPLES_MIN: f64 = 120.0;
+/// The probability that a sample seems worse: by chance without a change, and after a real deterioration.
 const HARM: (f64, f64) = (0.02, 0.6);
-/// The probability that a look seems healthy: without a recovery, and after one.
-const WELL: (f64, f64) = (0.3, 0.95);
+/// The probability that a sample seems healthy: without a recovery, and after one.
+const HEALTHY: (f64, f64) = (0.3, 0.95);
 /// The maximum probability that a watch calls a harmless action harmful.
 const FALSE_HARM: f64 = 0.05;
-/// The bound for a recovery: three healthy looks in a row. If the result is wrong, the incident opens again soon.
-const WELL_BOUND: f64 = 3.0;
-/// The bound for a cost saving: six looks without harm.
-const WELL_BOUND_SAVING: f64 = 6.5;
-/// The minimum number of looks for a grade.
-const LOOKS_MIN: usize = 3;
-/// The number of looks at the end of the window that must be healthy.
-const LOOKS_AT_END: usize = 2;
-/// The action has no effect if this many looks in a row show neither health nor an improvement.
-const LOOKS_STUCK: usize = 5;
-/// An improvement reduces the failures or the latency below this share of the first of these looks.
+/// The bound for a recovery: three healthy samples in a row. If the result is wrong, the incident opens again soon.
+const RECOVERY_BOUND: f64 = 3.0;
+/// The bound for a cost saving: six samples without harm.
+const SAVING_BOUND: f64 = 6.5;
+/// The minimum number of samples for a grade.
+const SAMPLES_MIN: usize = 3;
+/// The number of samples at the end of the window that must be healthy.
+const SAMPLES_AT_END: usize = 2;
+/// The action has no effect if this many samples in a row show neither health nor an improvement.
+const SAMPLES_STUCK: usize = 5;
+/// An improvement reduces the failures or the latency below this share of the first of these samples.
 const STUCK_SHARE: f64 = 0.8;
 
 impl Watch {
     /// Returns the grade, or `None` if the watch must continue. `window_ms` limits the watch.
     #[must_use]
     pub fn grade(&self, now: Timestamp, window_ms: i64) -> Option<Outcome> {
-        let (looks, words) = self.news();
-        let last = looks.last().map(|l| &l.target);
-        if let Some(harm) = self.harm_in(&words, window_ms) {
+        let (samples, verdicts) = self.fresh_samples();
+        let last = samples.last().map(|l| &l.target);
+        if let Some(harm) = self.harm_in(&verdicts, window_ms) {
             return Some(harm);
         }
-        let bound = if self.is_saving() { WELL_BOUND_SAVING } else { WELL_BOUND };
-        let well = PageTest { yes_if_not: WELL.0, yes_if_so: WELL.1, bound };
-        let is_well = |word: &Word| word.well && (word.harm.is_none() || word.common);
-        if words.last().is_some_and(is_well) && well.holds(words.iter().map(|w| Some(is_well(w)))) {
+        let bound = if self.is_saving() { SAVING_BOUND } else { RECOVERY_BOUND };
+        let healthy = PageTest { p_null: HEALTHY.0, p_alternative: HEALTHY.1, bound };
+        let is_healthy = |verdict: &SampleVerdict| verdict.healthy && (verdict.harm.is_none() || verdict.common);
+        if verdicts.last().is_some_and(is_healthy) && healthy.holds(verdicts.iter().map(|w| Some(is_healthy(w)))) {
             return Some(Outcome::Recovered {
-                why: format!("nothing of it is seen any more after {} looks{}", looks.len(), figures(last)),
+                why: format!("nothing of it is seen any more after {} looks{}", samples.len(), figures(last)),
             });
         }
-        let targets: Vec<_> = looks.iter().map(|l| &l.target).collect();
-        if !self.undo && !self.is_saving() && stands_still(&targets, &words) {
+        let targets: Vec<_> = samples.iter().map(|l| &l.target).collect();
+        if !self.undo && !self.is_saving() && is_stagnant(&targets, &verdicts) {
             // An early grade leaves more time for another remedy.
             return Some(Outcome::NoEffect { why: format!("no better from look to look{}", figures(last)) });
         }
         if now.since_ms(self.applied_at) < window_ms {
             return None;
         }
-        let lacks_pods = looks.len() >= LOOKS_MIN && looks[looks.len() - LOOKS_AT_END..].iter().all(|look| self.lost_pods(look));
+        let lacks_pods = samples.len() >= SAMPLES_MIN && samples[samples.len() - SAMPLES_AT_END..].iter().all(|sample| self.lost_pods(sample));
         if lacks_pods && !self.undo {
             // The pods of a rollout have until the end of the window to become ready.
             return Some(Outcome::Regressed { why: "new pods are not ready, and the old ones were".to_owned() });
         }
-        Some(self.at_the_end(&words, last, window_ms))
+        Some(self.final_grade(&verdicts, last, window_ms))
     }
 
     /// Returns the harm that a cost saving causes after a good grade, until the window ends. Other actions are not undone this late: the
     /// undo would bring back the fault that they ended, and the harm may come from a new fault.
     #[must_use]
     pub fn late_harm(&self, window_ms: i64) -> Option<Outcome> {
-        if self.is_saving() { self.harm_in(&self.news().1, window_ms) } else { None }
+        if self.is_saving() { self.harm_in(&self.fresh_samples().1, window_ms) } else { None }
     }
 
-    /// Returns the looks that contain new information, each with its judgement. Services report less often than the observer looks, so
-    /// several looks can show the same report. A report counts if the interval that it covers began after the action. A report that arrives
+    /// Returns the samples that contain new information, each with its judgement. Services report less often than the observer samples, so
+    /// several samples can show the same report. A report counts if the interval that it covers began after the action. A report that arrives
     /// much sooner than usual after the last one mostly covers the same time again.
-    fn news(&self) -> (Vec<&Look>, Vec<Word>) {
+    fn fresh_samples(&self) -> (Vec<&Sample>, Vec<SampleVerdict>) {
         let settled = self.after.iter().filter(|l| l.target.at.since_ms(self.applied_at) >= SETTLE_MS);
         let mut last = None;
-        let is_news = |(_, word): &(&Look, Word)| {
-            let Some((reported, every_ms)) = word.report else { return true };
+        let is_new = |(_, verdict): &(&Sample, SampleVerdict)| {
+            let Some((reported, every_ms)) = verdict.report else { return true };
             let is_after = reported.since_ms(self.applied_at) >= SETTLE_MS.max(2 * every_ms);
             let is_next = is_after && last.is_none_or(|last| reported.since_ms(last) >= (every_ms * 4 / 5).max(1));
             if is_next {
@@ -115,39 +114,39 @@ impl Watch {
             }
             is_next
         };
-        let read = |look| {
-            let word = look::read(self.kind, &self.symptoms, &self.before, look);
-            (look, Word { well: word.well && !self.lost_pods(look), ..word })
+        let read = |sample| {
+            let verdict = sample::evaluate(self.kind, &self.symptoms, &self.before, sample);
+            (sample, SampleVerdict { healthy: verdict.healthy && !self.lost_pods(sample), ..verdict })
         };
-        settled.map(read).filter(is_news).unzip()
+        settled.map(read).filter(is_new).unzip()
     }
 
     /// Returns whether pods are missing or not ready although all pods were ready before the action. Applies only to actions that replace
     /// pods.
-    fn lost_pods(&self, look: &Look) -> bool {
+    fn lost_pods(&self, sample: &Sample) -> bool {
         let replaces = matches!(
             self.kind,
             RemediationKind::RolloutRestart | RemediationKind::Rollback | RemediationKind::SetMemoryLimit | RemediationKind::SetResources
         );
-        replaces && self.before.lacks_pods == Some(false) && look.lacks_pods == Some(true)
+        replaces && self.before.lacks_pods == Some(false) && sample.lacks_pods == Some(true)
     }
 
-    fn harm_in(&self, words: &[Word], window_ms: i64) -> Option<Outcome> {
-        let harm = PageTest::over(((window_ms / LOOK_MS) as f64).max(LOOKS_FEWEST), FALSE_HARM, HARM.0, HARM.1);
-        // The newest look must show harm, because harm that has ended needs no undo.
-        let Some(Word { harm: Some(why), common: false, .. }) = words.last() else { return None };
-        let holds = harm.holds(words.iter().map(|w| if w.common && w.harm.is_some() { None } else { Some(w.harm.is_some()) }));
+    fn harm_in(&self, verdicts: &[SampleVerdict], window_ms: i64) -> Option<Outcome> {
+        let harm = PageTest::over(((window_ms / SAMPLE_MS) as f64).max(HARM_TEST_SAMPLES_MIN), FALSE_HARM, HARM.0, HARM.1);
+        // The newest sample must show harm, because harm that has ended needs no undo.
+        let Some(SampleVerdict { harm: Some(why), common: false, .. }) = verdicts.last() else { return None };
+        let holds = harm.holds(verdicts.iter().map(|w| if w.common && w.harm.is_some() { None } else { Some(w.harm.is_some()) }));
         let why = why.clone();
-        // An undo is never undone, so a person must look at the result.
+        // An undo is never undone, so a person must check the result.
         holds.then_some(if self.undo { Outcome::Inconclusive { why } } else { Outcome::Regressed { why } })
     }
 
-    fn at_the_end(&self, words: &[Word], last: Option<&Health>, window_ms: i64) -> Outcome {
-        let looks = if self.is_saving() { 2 * LOOKS_MIN } else { LOOKS_MIN };
-        let end = &words[words.len().saturating_sub(LOOKS_AT_END)..];
-        if words.len() < looks {
-            Outcome::Inconclusive { why: format!("only {} looks in {} s: too little telemetry to grade", words.len(), window_ms / 1000) }
-        } else if end.iter().all(|w| w.well) {
+    fn final_grade(&self, verdicts: &[SampleVerdict], last: Option<&Health>, window_ms: i64) -> Outcome {
+        let samples = if self.is_saving() { 2 * SAMPLES_MIN } else { SAMPLES_MIN };
+        let end = &verdicts[verdicts.len().saturating_sub(SAMPLES_AT_END)..];
+        if verdicts.len() < samples {
+            Outcome::Inconclusive { why: format!("only {} looks in {} s: too little telemetry to grade", verdicts.len(), window_ms / 1000) }
+        } else if end.iter().all(|w| w.healthy) {
             Outcome::Recovered { why: format!("well at the end of the window{}", figures(last)) }
         } else if end.iter().all(|w| w.common) {
             Outcome::Inconclusive {
@@ -165,15 +164,15 @@ impl Watch {
     }
 }
 
-/// Returns whether requests fail or are slow without an improvement, and none of the last looks was healthy.
-fn stands_still(targets: &[&Health], words: &[Word]) -> bool {
-    let Some(from) = targets.len().checked_sub(LOOKS_STUCK) else { return false };
+/// Returns whether requests fail or are slow without an improvement, and none of the last samples was healthy.
+fn is_stagnant(targets: &[&Health], verdicts: &[SampleVerdict]) -> bool {
+    let Some(from) = targets.len().checked_sub(SAMPLES_STUCK) else { return false };
     let (Some(first), Some(last)) = (targets[from..].first(), targets.last()) else { return false };
     let failing = last.error_ratio.is_some_and(|now| now > ERRORS_WORSE);
     let better = |then: Option<f64>, now: Option<f64>| then.zip(now).is_some_and(|(then, now)| now < then * STUCK_SHARE);
     let fewer = first.error_ratio.is_some_and(|then| then > ERRORS_WORSE) && better(first.error_ratio, last.error_ratio);
-    let faster = !first.is_fast() && better(first.p95_s, last.p95_s);
-    (failing || !last.is_fast()) && !fewer && !faster && words[from..].iter().all(|w| !w.well && !w.common)
+    let faster = !first.has_normal_latency() && better(first.p95_s, last.p95_s);
+    (failing || !last.has_normal_latency()) && !fewer && !faster && verdicts[from..].iter().all(|w| !w.healthy && !w.common)
 }
 
 fn figures(health: Option<&Health>) -> String {

@@ -1,4 +1,4 @@
-//! Tests the grades of actions with given looks.
+//! Tests the grades of actions with given samples.
 
 use super::*;
 use picket_core::ids::ServiceId;
@@ -15,11 +15,11 @@ fn health(at_s: i64, p95_s: f64, error_ratio: f64, active: &[Symptom]) -> Health
     }
 }
 
-fn alone(target: Health) -> Look {
-    Look { target, ..Look::default() }
+fn alone(target: Health) -> Sample {
+    Sample { target, ..Sample::default() }
 }
 
-fn watch(after: Vec<Look>) -> Watch {
+fn watch(after: Vec<Sample>) -> Watch {
     Watch {
         kind: RemediationKind::Rollback,
         undo: false,
@@ -39,14 +39,14 @@ fn grade(after: Vec<Health>, now_s: i64) -> Option<&'static str> {
 }
 
 #[test]
-fn three_good_looks_after_settling_recover() {
+fn three_healthy_samples_mean_recovery() {
     let good = |at| health(at, 0.1, 0.0, &[]);
     assert_eq!(grade(vec![good(5), good(10), good(15), good(20)], 20), None);
     assert_eq!(grade(vec![good(15), good(20), good(25)], 25), Some("recovered"));
 }
 
 #[test]
-fn three_worse_looks_regress_and_one_good_look_among_them_does_not_save_it() {
+fn three_worse_samples_mean_regression() {
     let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
     assert_eq!(grade(vec![worse(15), worse(20)], 20), None);
     assert_eq!(grade(vec![worse(15), worse(20), worse(25)], 25), Some("regressed"));
@@ -55,17 +55,17 @@ fn three_worse_looks_regress_and_one_good_look_among_them_does_not_save_it() {
 }
 
 #[test]
-fn what_has_passed_again_is_not_undone() {
+fn transient_harm_is_not_undone() {
     let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
-    let looks = vec![worse(15), worse(20), health(25, 0.1, 0.0, &[]), health(30, 0.1, 0.0, &[]), health(35, 0.1, 0.0, &[])];
-    assert_eq!(grade(looks, 35), Some("recovered"));
+    let samples = vec![worse(15), worse(20), health(25, 0.1, 0.0, &[]), health(30, 0.1, 0.0, &[]), health(35, 0.1, 0.0, &[])];
+    assert_eq!(grade(samples, 35), Some("recovered"));
 }
 
 #[test]
-fn pods_that_are_not_ready_where_the_old_ones_were_are_a_regression() {
+fn newly_unready_pods_mean_regression() {
     let lacks = |before: Option<bool>, now: Option<bool>, now_s: i64| {
-        let looks = (3..=now_s / 5).map(|i| Look { lacks_pods: now, ..alone(health(i * 5, 0.1, 0.0, &[])) }).collect();
-        let mut watch = watch(looks);
+        let samples = (3..=now_s / 5).map(|i| Sample { lacks_pods: now, ..alone(health(i * 5, 0.1, 0.0, &[])) }).collect();
+        let mut watch = watch(samples);
         watch.before.lacks_pods = before;
         grade_of(&watch, now_s)
     };
@@ -81,31 +81,31 @@ fn pods_that_are_not_ready_where_the_old_ones_were_are_a_regression() {
 fn harm_of_a_saving_is_still_found_after_a_good_grade() {
     let good = |at| health(at, 0.1, 0.0, &[]);
     let worse = |at| health(at, 0.9, 0.6, &[Symptom::ErrorRateHigh]);
-    let late = |symptom: Symptom, looks: Vec<Health>| {
-        let act = Watch { symptoms: vec![symptom], ..watch(looks.into_iter().map(alone).collect()) };
+    let late = |symptom: Symptom, samples: Vec<Health>| {
+        let act = Watch { symptoms: vec![symptom], ..watch(samples.into_iter().map(alone).collect()) };
         act.late_harm(60_000).map(|o| o.as_str())
     };
-    let looks = vec![good(15), good(20), good(25), worse(30), worse(35), worse(40)];
-    assert_eq!(late(Symptom::OverRequested, looks[..5].to_vec()), None);
-    assert_eq!(late(Symptom::OverRequested, looks.clone()), Some("regressed"));
-    assert_eq!(late(Symptom::ErrorRateHigh, looks), None, "it may be another fault, and the undo would bring back the first");
+    let samples = vec![good(15), good(20), good(25), worse(30), worse(35), worse(40)];
+    assert_eq!(late(Symptom::OverRequested, samples[..5].to_vec()), None);
+    assert_eq!(late(Symptom::OverRequested, samples.clone()), Some("regressed"));
+    assert_eq!(late(Symptom::ErrorRateHigh, samples), None, "it may be another fault, and the undo would bring back the first");
 }
 
 #[test]
-fn as_bad_as_before_is_no_effect_at_the_end_of_the_window() {
+fn unchanged_health_means_no_effect() {
     let same = |at| health(at, 0.5, 0.2, &[Symptom::ErrorRateHigh]);
-    let looks: Vec<_> = (3..12).map(|i| same(i * 5)).collect();
-    assert_eq!(grade(looks[..4].to_vec(), 20), None, "four looks");
-    assert_eq!(grade(looks, 59), Some("no_effect"), "the failures do not fall");
-    // They fall: it may still come right.
+    let samples: Vec<_> = (3..12).map(|i| same(i * 5)).collect();
+    assert_eq!(grade(samples[..4].to_vec(), 20), None, "four looks");
+    assert_eq!(grade(samples, 59), Some("no_effect"), "the failures do not fall");
+    // The error ratio is falling, so the service may still recover.
     let falling = |i: i64| health(i * 5, 0.5, 0.2 - 0.015 * i as f64, &[Symptom::ErrorRateHigh]);
     assert_eq!(grade((3..10).map(falling).collect(), 50), None);
     let slow = |i: i64| health(i * 5, 0.5, 0.0, &[Symptom::LatencyHigh]);
     assert_eq!(grade((3..7).map(slow).collect(), 34), None);
     assert_eq!(grade((3..8).map(slow).collect(), 39), Some("no_effect"), "as slow as ever");
     let faster = |i: i64| health(i * 5, 0.5 - 0.025 * i as f64, 0.0, &[Symptom::LatencyHigh]);
-    assert_eq!(grade((3..8).map(faster).collect(), 39), None, "on its way");
-    // What is neither slow nor failing, and still not well, gets the whole window.
+    assert_eq!(grade((3..8).map(faster).collect(), 39), None, "latency is improving");
+    // A service with a symptom but normal latency and errors is watched for the whole window.
     let seen = |i: i64| health(i * 5, 0.1, 0.0, &[Symptom::LatencyHigh]);
     assert_eq!(grade((3..12).map(seen).collect(), 59), None);
     assert_eq!(grade((3..12).map(seen).collect(), 60), Some("no_effect"));
@@ -124,14 +124,14 @@ fn service(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-fn with_peers(mut look: Look, p95_s: f64, count: usize) -> Look {
-    let at_s = look.target.at.0 / 1000;
-    look.peers = (0..count).map(|n| (service(&format!("peer-{n}")), health(at_s, p95_s, 0.0, &[]))).collect();
-    look
+fn with_peers(mut sample: Sample, p95_s: f64, count: usize) -> Sample {
+    let at_s = sample.target.at.0 / 1000;
+    sample.peers = (0..count).map(|n| (service(&format!("peer-{n}")), health(at_s, p95_s, 0.0, &[]))).collect();
+    sample
 }
 
 #[test]
-fn what_befalls_everybody_is_not_the_acts_doing() {
+fn cluster_wide_harm_is_not_blamed_on_action() {
     let worse = |at| alone(health(at, 2.0, 0.4, &[Symptom::ErrorRateHigh]));
     for (peers_p95_s, count, expected) in [(0.1, 4, Some("regressed")), (3.0, 4, None), (3.0, 2, Some("regressed"))] {
         let mut watch = watch((3..8).map(|i| with_peers(worse(i * 5), peers_p95_s, count)).collect());
@@ -140,14 +140,14 @@ fn what_befalls_everybody_is_not_the_acts_doing() {
     }
     let mut watch = watch((3..12).map(|i| with_peers(worse(i * 5), 3.0, 4)).collect());
     watch.before = with_peers(watch.before, 0.1, 4);
-    assert_eq!(grade_of(&watch, 60), Some("inconclusive"), "nobody can tell");
+    assert_eq!(grade_of(&watch, 60), Some("inconclusive"), "the effect cannot be isolated");
 }
 
 #[test]
-fn harm_to_a_caller_that_was_well_is_harm() {
-    let caller = |look: Look, error_ratio| {
-        let at_s = look.target.at.0 / 1000;
-        Look { callers: [(service("frontend"), health(at_s, 0.1, error_ratio, &[]))].into(), ..look }
+fn harm_to_healthy_caller_means_regression() {
+    let caller = |sample: Sample, error_ratio| {
+        let at_s = sample.target.at.0 / 1000;
+        Sample { callers: [(service("frontend"), health(at_s, 0.1, error_ratio, &[]))].into(), ..sample }
     };
     let target_well = |at| alone(health(at, 0.1, 0.0, &[]));
     let after = |error_ratio| (3..6).map(|i| caller(target_well(i * 5), error_ratio)).collect::<Vec<_>>();
@@ -163,7 +163,7 @@ fn harm_to_a_caller_that_was_well_is_harm() {
 fn a_saving_is_watched_for_longer() {
     let good = |i: i64| alone(health(i * 5, 0.1, 0.0, &[]));
     let saving =
-        |looks: i64| Watch { symptoms: vec![Symptom::OverRequested], before: good(0), ..watch((3..3 + looks).map(good).collect()) };
+        |samples: i64| Watch { symptoms: vec![Symptom::OverRequested], before: good(0), ..watch((3..3 + samples).map(good).collect()) };
     assert_eq!(grade_of(&saving(5), 40), None);
     assert_eq!(grade_of(&saving(6), 45), Some("recovered"));
 }
@@ -171,16 +171,16 @@ fn a_saving_is_watched_for_longer() {
 /// Grades an action on a service that reports every `every_s` seconds, in a window of ten minutes. `after` returns whether the report of a
 /// given second is healthy. Returns the second of the grade, and the grade.
 fn graded_after_s(every_s: i64, before_s: i64, after: impl Fn(i64) -> bool) -> (i64, &'static str) {
-    let look = |at_s: i64| {
+    let sample = |at_s: i64| {
         let reported_s = at_s - (at_s - before_s).rem_euclid(every_s);
         let (p95_s, errors, active) =
             if reported_s > 0 && after(reported_s) { (0.1, 0.0, vec![]) } else { (0.9, 0.5, vec![Symptom::LatencyHigh]) };
         let reported = Some((Timestamp(reported_s * 1000), every_s * 1000));
         alone(Health { reported, ..health(at_s, p95_s, errors, &active) })
     };
-    let mut watch = Watch { before: alone(Health { p95_s: Some(0.5), error_ratio: Some(0.2), ..look(0).target }), ..watch(Vec::new()) };
+    let mut watch = Watch { before: alone(Health { p95_s: Some(0.5), error_ratio: Some(0.2), ..sample(0).target }), ..watch(Vec::new()) };
     for at_s in (5..=600).step_by(5) {
-        watch.after.push(look(at_s));
+        watch.after.push(sample(at_s));
         if let Some(outcome) = watch.grade(Timestamp(at_s * 1000), 600_000) {
             return (at_s, outcome.as_str());
         }
@@ -189,7 +189,7 @@ fn graded_after_s(every_s: i64, before_s: i64, after: impl Fn(i64) -> bool) -> (
 }
 
 #[test]
-fn an_act_is_graded_by_reports_and_not_by_looks() {
+fn counts_each_report_once() {
     // Reports that cover any time before the action do not count.
     assert_eq!(graded_after_s(5, 0, |_| true), (25, "recovered"));
     assert_eq!(graded_after_s(60, -20, |_| true), (280, "recovered"), "the reports of 160, 220 and 280 s");
@@ -199,7 +199,7 @@ fn an_act_is_graded_by_reports_and_not_by_looks() {
 }
 
 #[test]
-fn silence_after_an_act_is_neither_health_nor_harm() {
+fn missing_reports_are_inconclusive() {
     let silent = |at_s| alone(Health { reported: Some((Timestamp(-5_000), 5_000)), ..health(at_s, 0.1, 0.0, &[]) });
     let mut watch = watch((1..13).map(|i| silent(i * 5)).collect());
     watch.before = alone(Health { reported: Some((Timestamp(-5_000), 5_000)), ..watch.before.target });

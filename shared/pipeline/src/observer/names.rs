@@ -1,4 +1,4 @@
-//! The names of a cluster's workloads as the bus has them. Each workload has a topic, which is written when its names change.
+//! Publishes the names of a cluster's workloads. Each workload has a topic, which is written when its names change.
 
 use super::json;
 use crate::topics;
@@ -9,12 +9,11 @@ use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
 use std::collections::BTreeMap;
 
-/// The bus forgets topics that were not written for a week.
+/// Unchanged values are republished, because the bus deletes them after a week.
 const REPEAT_MS: i64 = 5 * 86_400_000;
-/// Workloads that are written at the same time.
-const PUT_AT_ONCE: usize = 64;
+const CONCURRENT_PUTS: usize = 64;
 
-/// What was written last, and when.
+/// The time and digest of the last publication for each workload.
 #[derive(Debug, Default)]
 pub(super) struct PublishedNames {
     written: BTreeMap<ServiceId, (Timestamp, Digest)>,
@@ -22,7 +21,7 @@ pub(super) struct PublishedNames {
 }
 
 impl PublishedNames {
-    /// Writes what is new, has changed or is gone, and returns it; the first time it returns everything.
+    /// Publishes and returns the added, changed and removed names. The first call returns all names.
     pub async fn update<B: Bus>(
         &mut self,
         bus: &B,
@@ -53,7 +52,7 @@ impl PublishedNames {
         let mut news: Vec<WorkloadNames> = names.iter().filter(|names| is_first || is_changed.contains(&names.workload)).cloned().collect();
         let gone = changed.iter().filter(|(_, value)| value.is_none());
         news.extend(gone.map(|(workload, _)| WorkloadNames { workload: workload.clone(), ..WorkloadNames::default() }));
-        for together in changed.chunks(PUT_AT_ONCE) {
+        for together in changed.chunks(CONCURRENT_PUTS) {
             let puts = together.iter().map(|(workload, value)| async move {
                 let gone = || json(&WorkloadNames { workload: workload.clone(), ..WorkloadNames::default() });
                 bus.put(&topics::names_of(workload), value.clone().unwrap_or_else(gone)).await
@@ -82,7 +81,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_changes_are_written_and_a_restart_knows_what_is_gone() {
+    async fn publishes_only_changes_across_restart() {
         let (bus, east, now) = (InMemoryBus::default(), "east".into(), Timestamp(1));
         let read = async |since| bus.latest(&topics::workload_names(&"east".into()), since).await.unwrap();
         let mut first = PublishedNames::default();
@@ -92,7 +91,7 @@ mod tests {
         let newest = written.iter().map(|value| value.revision).max().unwrap();
         let mut second = PublishedNames::default();
         let news = second.update(&bus, &east, &[names("cart", "a")], now).await.unwrap();
-        assert_eq!(news.iter().map(|names| names.pods.len()).collect::<Vec<_>>(), [1, 0], "it begins with everything");
+        assert_eq!(news.iter().map(|names| names.pods.len()).collect::<Vec<_>>(), [1, 0], "the first call returns all names");
         assert!(second.update(&bus, &east, &[names("cart", "a")], now).await.unwrap().is_empty());
         let changed = read(newest).await;
         let [gone] = changed.as_slice() else { panic!("{changed:?}") };

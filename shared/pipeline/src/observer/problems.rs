@@ -1,6 +1,6 @@
 //! Opens incidents for problems in the cluster's API. They need no telemetry, and end when an agent's incident names the cause.
 
-use super::first_look::FirstLook;
+use super::first_scan::FirstScan;
 use super::json;
 use super::paging::Paging;
 use crate::pages::ProblemPage;
@@ -19,7 +19,7 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// If agents have telemetry, they get this much time to find the cause first.
-const PATIENCE_MS: i64 = 60_000;
+const DIAGNOSIS_GRACE_MS: i64 = 60_000;
 /// The maximum number of open incidents. If there are more problems, the worst ones get an incident.
 const INCIDENTS_MAX: usize = 500;
 /// The tier of a service without a configured one.
@@ -38,10 +38,10 @@ pub(super) struct ProblemIncidents {
     /// When the last such incident of a workload was resolved. Only workloads with a problem are kept.
     explained_until: BTreeMap<ServiceId, Timestamp>,
     /// The open incidents of agents that need a person.
-    asking: BTreeMap<IncidentId, Incident>,
+    escalated: BTreeMap<IncidentId, Incident>,
     /// The opening time of the oldest incident from the cluster's API on the bus.
     oldest: Option<Timestamp>,
-    first_look: FirstLook,
+    first_scan: FirstScan,
     paging: Paging,
     revision: u64,
 }
@@ -60,13 +60,13 @@ impl ProblemIncidents {
         self.listen(bus, cluster).await?;
         self.explained_until.retain(|workload, _| problems.iter().any(|problem| problem.workload == *workload));
         let earlier = |workload: &ServiceId| self.open.get(workload).map(|record| record.was_there_before);
-        self.first_look.update(bus, cluster, problems, earlier, self.oldest, now).await?;
+        self.first_scan.update(bus, cluster, problems, earlier, self.oldest, now).await?;
         let is_due = |problem: &&ClusterProblem| {
             let is_open = self.open.contains_key(&problem.workload);
             let must_wait = is_seen_by_agents
-                && !self.first_look.was_there_before(&problem.workload)
+                && !self.first_scan.was_there_before(&problem.workload)
                 && !is_open
-                && now.since_ms(problem.since) < PATIENCE_MS;
+                && now.since_ms(problem.since) < DIAGNOSIS_GRACE_MS;
             !must_wait && !self.explained.values().flatten().any(|workload| *workload == problem.workload) && !self.is_past(problem)
         };
         let wanted: BTreeMap<&ServiceId, &ClusterProblem> =
@@ -74,7 +74,7 @@ impl ProblemIncidents {
         let mut changed = Vec::new();
         for (workload, problem) in &wanted {
             let known = self.open.get(*workload);
-            let was_there_before = self.first_look.was_there_before(workload);
+            let was_there_before = self.first_scan.was_there_before(workload);
             let record = incident(problem, was_there_before, known, facts.and_then(|facts| facts.get(*workload)), now);
             if known != Some(&record) {
                 changed.push(record);
@@ -105,17 +105,17 @@ impl ProblemIncidents {
             && self.explained_until.get(&problem.workload).is_some_and(|until| problem.since <= *until)
     }
 
-    /// Returns the page for a problem that began after Picket's first look, if the problem's own incident or an agent's has severity 1 or 2
+    /// Returns the page for a problem that began after Picket's first scan, if the problem's own incident or an agent's has severity 1 or 2
     /// and needs a person.
     fn page(&self, problem: &ClusterProblem) -> Option<ProblemPage> {
         let workload = &problem.workload;
-        if self.first_look.was_there_before(workload) || problem.impact == Impact::AtRisk {
+        if self.first_scan.was_there_before(workload) || problem.impact == Impact::AtRisk {
             return None;
         }
         let own = self.open.get(workload).filter(|record| record.needs_person_since.is_some()).map(|record| &record.incident);
-        let is_grave = |incident: &&Incident| incident.severity.number() <= SEVERITY_PAGED_MAX;
-        let agents = self.asking.values().find(|incident| incident.services.contains(workload));
-        let incident = own.filter(is_grave).or(agents.filter(is_grave))?;
+        let is_severe = |incident: &&Incident| incident.severity.number() <= SEVERITY_PAGED_MAX;
+        let agents = self.escalated.values().find(|incident| incident.services.contains(workload));
+        let incident = own.filter(is_severe).or(agents.filter(is_severe))?;
         Some(ProblemPage {
             workload: workload.clone(),
             incident: incident.id.clone(),
@@ -154,9 +154,9 @@ impl ProblemIncidents {
                 self.explained_until.extend(incident.services.iter().map(|workload| (workload.clone(), incident.updated_at)));
             }
             if is_open && record.needs_person_since.is_some() {
-                self.asking.insert(incident.id.clone(), incident.clone());
+                self.escalated.insert(incident.id.clone(), incident.clone());
             } else {
-                self.asking.remove(&incident.id);
+                self.escalated.remove(&incident.id);
             }
         }
         Ok(())
@@ -243,7 +243,7 @@ fn incident(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pages::are_known_to_people;
+    use crate::pages::has_open_page;
     use picket_adapters::in_memory::InMemoryBus;
     use picket_core::cause::Cause;
 
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_problem_is_an_incident_until_it_is_over_and_old_ones_ask_for_nobody() {
+    async fn opens_and_resolves_incident_per_problem() {
         let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
         let both = [problem("old", true), problem("new", false)];
         look(&mut incidents, &bus, &both, false, 0).await;
@@ -308,7 +308,7 @@ mod tests {
         let written = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap().iter().map(|value| value.revision).max().unwrap();
         look(&mut incidents, &bus, &both, false, 5_000).await;
         assert!(bus.latest(IncidentRecord::TOPIC_PREFIX, written).await.unwrap().is_empty(), "nothing has changed");
-        // The next observer finds everything there when it first looks.
+        // A restarted observer finds all problems already present.
         let mut next = ProblemIncidents::default();
         look(&mut next, &bus, &[problem("new", true)], false, 9_000).await;
         assert_eq!(open(&bus).await, [("new".to_owned(), true)]);
@@ -322,20 +322,20 @@ mod tests {
         let found = [problem("cart", false)];
         look(&mut incidents, &bus, &found, true, 5_000).await;
         assert!(open(&bus).await.is_empty(), "an agent may still find the cause");
-        look(&mut incidents, &bus, &found, true, PATIENCE_MS).await;
+        look(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS).await;
         assert_eq!(open(&bus).await.len(), 1);
         put_agents(&bus, &found[0], true, false).await;
-        look(&mut incidents, &bus, &found, true, PATIENCE_MS + 5_000).await;
+        look(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS + 5_000).await;
         assert!(open(&bus).await.is_empty(), "the agent names the cause");
         assert_eq!(pages(&bus).await, [("cart".to_owned(), false, false)], "it is broken as before");
         let services = [found[0].workload.clone()];
-        assert!(are_known_to_people(&bus, &"east".into(), &services).await.unwrap(), "the agent need not page");
-        look(&mut incidents, &bus, &[], true, PATIENCE_MS + 10_000).await;
-        assert!(!are_known_to_people(&bus, &"east".into(), &services).await.unwrap());
+        assert!(has_open_page(&bus, &"east".into(), &services).await.unwrap(), "the agent need not page");
+        look(&mut incidents, &bus, &[], true, DIAGNOSIS_GRACE_MS + 10_000).await;
+        assert!(!has_open_page(&bus, &"east".into(), &services).await.unwrap());
     }
 
     #[tokio::test]
-    async fn a_kill_that_an_agent_has_dealt_with_opens_no_incident() {
+    async fn ignores_oom_kill_that_agent_resolved() {
         let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
         let killed = |impact, later_ms: i64| ClusterProblem {
             symptom: Some(Symptom::OomKilled),
@@ -345,7 +345,7 @@ mod tests {
         };
         let found = killed(Impact::AtRisk, 0);
         put_agents(&bus, &found, true, false).await;
-        look(&mut incidents, &bus, std::slice::from_ref(&found), true, PATIENCE_MS).await;
+        look(&mut incidents, &bus, std::slice::from_ref(&found), true, DIAGNOSIS_GRACE_MS).await;
         let mut record: IncidentRecord = serde_json::from_slice(&bus.latest("incident.inc-1", 0).await.unwrap()[0].value).unwrap();
         (record.incident.status, record.incident.updated_at) = (IncidentStatus::Resolved, NOW.plus_ms(100_000));
         bus.put("incident.inc-1", json(&record)).await.unwrap();
@@ -362,24 +362,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn people_are_told_once_of_what_is_new_and_grave() {
+    async fn pages_once_for_new_severe_problem() {
         let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
         let mut found = vec![problem("old", true), problem("new", false), problem("of-little-weight", false)];
         look(&mut incidents, &bus, &found, false, 0).await;
         assert_eq!(pages(&bus).await, [("new".to_owned(), false, false)]);
-        let told = bus.latest(ProblemPage::TOPIC_PREFIX, 0).await.unwrap().remove(0).revision;
+        let paged_revision = bus.latest(ProblemPage::TOPIC_PREFIX, 0).await.unwrap().remove(0).revision;
         // A restarted observer finds all problems already present.
         found.iter_mut().for_each(|problem| problem.was_there_before = true);
         let mut next = ProblemIncidents::default();
         look(&mut next, &bus, &found, false, 5_000).await;
-        assert!(bus.latest(ProblemPage::TOPIC_PREFIX, told).await.unwrap().is_empty(), "it is not told again");
+        assert!(bus.latest(ProblemPage::TOPIC_PREFIX, paged_revision).await.unwrap().is_empty(), "no second page");
         found.retain(|problem| problem.workload.name != "new");
         look(&mut next, &bus, &found, false, 10_000).await;
         assert_eq!(pages(&bus).await, [("new".to_owned(), true, false)]);
     }
 
     #[tokio::test]
-    async fn a_problem_that_began_while_no_observer_looked_is_new() {
+    async fn problem_during_observer_downtime_is_new() {
         let bus = InMemoryBus::default();
         look(&mut ProblemIncidents::default(), &bus, &[], false, 0).await;
         let since = |workload: &str, later_ms: i64| ClusterProblem { since: NOW.plus_ms(later_ms), ..problem(workload, true) };
@@ -390,12 +390,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_an_agent_has_paged_for_is_not_sent_again() {
+    async fn does_not_repeat_agent_page() {
         let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
         let found = [problem("cart", false)];
         put_agents(&bus, &found[0], true, true).await;
         look(&mut incidents, &bus, &found, true, 5_000).await;
         assert_eq!(pages(&bus).await, [("cart".to_owned(), false, true)]);
-        assert!(!are_known_to_people(&bus, &"east".into(), &[found[0].workload.clone()]).await.unwrap(), "the agent's own page counts");
+        assert!(!has_open_page(&bus, &"east".into(), &[found[0].workload.clone()]).await.unwrap(), "the agent's own page counts");
     }
 }

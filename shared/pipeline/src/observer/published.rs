@@ -1,4 +1,4 @@
-//! The services of a cluster as the bus has them. Each is put there when it changes, so a quiet cluster costs the same at any size.
+//! Publishes a cluster's services on the bus. Only changes are published, so the cost of an idle cluster does not depend on its size.
 
 use super::json;
 use crate::topics::{self, PublishedService};
@@ -8,22 +8,21 @@ use picket_core::ports::{Bus, PortResult, Readings};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// The bus forgets topics that nothing was put on for a week.
+/// Unchanged values are republished, because the bus deletes them after a week.
 const REPEAT_MS: i64 = 5 * 86_400_000;
-/// Services that are put at the same time.
-const PUT_AT_ONCE: usize = 64;
+const CONCURRENT_PUTS: usize = 64;
 
-/// What was put last, and when.
+/// The last published values, with their times.
 #[derive(Debug, Default)]
-pub(super) struct Published {
+pub(super) struct ServicePublisher {
     services: BTreeMap<ServiceId, (Timestamp, PublishedService)>,
-    /// What an earlier observer has put is known.
+    /// Whether the previous observer's values have been read from the bus.
     has_read: bool,
     graph: Option<(Timestamp, Vec<u8>)>,
 }
 
-impl Published {
-    /// Puts what is new, has changed or is gone.
+impl ServicePublisher {
+    /// Publishes the added, changed and removed services.
     pub async fn update<B: Bus>(&mut self, bus: &B, facts: &ClusterFacts, readings: &BTreeMap<ServiceId, Readings>) -> PortResult<()> {
         if !self.has_read {
             let left = bus.latest(&topics::services(&facts.cluster), 0).await?;
@@ -32,7 +31,7 @@ impl Published {
             self.has_read = true;
         }
         let changed = self.changed(facts, readings);
-        for together in changed.chunks(PUT_AT_ONCE) {
+        for together in changed.chunks(CONCURRENT_PUTS) {
             let puts = together.iter().map(|service| async move { bus.put(&topics::service(&service.service), json(service)).await });
             futures::future::try_join_all(puts).await?;
             for service in together {
@@ -45,7 +44,7 @@ impl Published {
         Ok(())
     }
 
-    /// Puts the service graph when it has changed.
+    /// Publishes the service graph if it has changed.
     pub async fn update_graph<B: Bus>(&mut self, bus: &B, cluster: &ClusterName, graph: Vec<u8>, now: Timestamp) -> PortResult<()> {
         if self.graph.as_ref().is_some_and(|(at, put)| now.since_ms(*at) < REPEAT_MS && *put == graph) {
             return Ok(());

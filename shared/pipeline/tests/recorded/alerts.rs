@@ -44,7 +44,7 @@ async fn sent(path: &str, body: &str) -> Vec<Signal> {
 
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-async fn an_alert_opens_the_incident_of_what_it_is_about() {
+async fn alert_opens_incident_for_its_subject() {
     for (case, service, symptom) in [
         ("01-alert-about-a-nodes-disk", "/Node/10.0.0.21", Symptom::DiskFilling),
         ("02-alert-with-exported-labels", "alerts-c/checkout", Symptom::CrashLoop),
@@ -59,7 +59,7 @@ async fn an_alert_opens_the_incident_of_what_it_is_about() {
 
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-async fn an_alert_that_is_sent_again_changes_nothing_and_its_end_ends_the_incident() {
+async fn deduplicates_and_resolves_alert() {
     let alert = text("cases/05-critical-alert-without-effect/alert.json");
     let mut watch = Watch::new();
     for _ in 0..3 {
@@ -74,7 +74,7 @@ async fn an_alert_that_is_sent_again_changes_nothing_and_its_end_ends_the_incide
 
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-async fn an_event_with_null_for_its_tags_belongs_to_its_workload() {
+async fn attributes_event_with_null_tags() {
     let signals = sent("/falco", &text("cases/24-falco-event-with-null-tags/event.json")).await;
     let [Signal::Event(event)] = &signals[..] else { panic!("{signals:?}") };
     assert_eq!(event.resource.service.to_string(), "east/falco-a/cart");

@@ -1,11 +1,10 @@
-//! Requests served and sent, as the recordings of programs and connectors show them.
+//! Tests request metrics from recordings of SDKs and connectors.
 
 use super::{detector, signals, workload};
 use picket_core::signal::{MetricValue, Signal};
 use picket_detection::measure::{Meaning, Peer, meaning};
 
-/// Calls of the first export of a file: whose, on which side, to whom, how many, in how many milliseconds all together, and whether they
-/// failed.
+/// Returns the calls in a file: workload, side, peer, count, total milliseconds, and whether they failed.
 fn calls(file: &str) -> Vec<String> {
     let detector = detector();
     let mut rows = Vec::new();
@@ -28,7 +27,7 @@ fn calls(file: &str) -> Vec<String> {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn programs_count_their_requests_in_old_and_new_conventions() {
+fn reads_old_and_new_semantic_conventions() {
     assert_eq!(
         calls("python-flask")[..6],
         [
@@ -69,7 +68,7 @@ fn a_refused_connection_is_a_failed_call() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn proxies_and_connectors_count_for_others() {
+fn reads_calls_from_proxies_and_connectors() {
     assert_eq!(calls("prometheus-envoy"), ["default/envoy Sent to service_envoyproxy_io 5 in 445 ms"]);
     assert_eq!(
         calls("built-spanmetrics"),

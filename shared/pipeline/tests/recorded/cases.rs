@@ -1,4 +1,4 @@
-//! What people met with other systems. Each case's `note.txt` says what is right.
+//! Problems that users encountered with other systems. Each case's `note.txt` states the expected result.
 
 use super::incidents::{Watch, lines};
 use super::signals;
@@ -6,14 +6,14 @@ use picket_core::anomaly::Symptom;
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn empty_lists_and_newer_fields_are_taken() {
+fn accepts_empty_lists_and_newer_fields() {
     assert_eq!(signals("cases/04-attribute-with-an-empty-list/spans.json")[0].resource().service.name, "recommendation");
     assert_eq!(signals("cases/06-entity-without-a-schema/metrics.json")[0].resource().service.name, "cart");
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn the_crash_loop_of_an_event_belongs_to_the_deployment_of_its_pod() {
+fn attributes_crash_loop_event_to_deployment() {
     let mut watch = Watch::new();
     watch.play(signals("cases/07-event-of-the-events-receiver/event.json"));
     assert_eq!(watch.opened, [("events-a/checkout".to_owned(), vec![Symptom::CrashLoop])]);
@@ -21,7 +21,7 @@ fn the_crash_loop_of_an_event_belongs_to_the_deployment_of_its_pod() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn a_leak_beside_a_sidecar_is_told_before_it_reaches_the_limit() {
+fn detects_leak_in_pod_with_sidecar() {
     let mut watch = Watch::new();
     watch.play(lines("cases/11-leak-beside-a-sidecar/leak.jsonl"));
     assert_eq!(watch.opened, [("sidecars/orders".to_owned(), vec![Symptom::MemoryHigh])]);
@@ -37,7 +37,7 @@ fn restarts_of_a_pod_belong_to_its_workload() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn what_the_file_exporter_wrote_is_read_line_by_line() {
+fn reads_file_exporter_output() {
     let kept = lines("cases/22-telemetry-kept-in-a-file/export.jsonl");
     assert_eq!(kept.iter().map(|signal| signal.resource().service.name.as_str()).collect::<Vec<_>>(), ["cart", "cart"]);
 }

@@ -45,7 +45,7 @@ enum Fault {
 
 /// The change of `orders` at the beginning of the fault.
 #[derive(Copy, Clone, Debug, PartialEq)]
-enum With {
+enum Trigger {
     Nothing,
     /// A release replaces the pods. If the first new pod does not start, Kubernetes keeps the old ones.
     Release,
@@ -72,7 +72,7 @@ struct Cluster {
     containers: Vec<MetricPoint>,
     sdk: Vec<Vec<MetricPoint>>,
     pods: Vec<Vec<Pod>>,
-    with: With,
+    with: Trigger,
     rng: ChaCha8Rng,
 }
 
@@ -93,16 +93,16 @@ impl Cluster {
             containers,
             sdk: SERVICES.iter().map(|(_, _, file)| points(&format!("otel/metrics/{file}.json"))).collect(),
             pods: vec![vec![Pod { started: -1, ..Pod::default() }; PODS]; SERVICES.len()],
-            with: With::Nothing,
+            with: Trigger::Nothing,
             rng: ChaCha8Rng::seed_from_u64(seed),
         }
     }
 
-    fn begin(&mut self, with: With, fault: Fault, second: i64) {
+    fn begin(&mut self, with: Trigger, fault: Fault, second: i64) {
         let new = Pod { template: 1, started: second, ..Pod::default() };
         match (with, fault) {
-            (With::Release, Fault::CrashLoop) => self.pods[ORDERS].push(new),
-            (With::Release, _) => self.pods[ORDERS] = vec![new; PODS],
+            (Trigger::Release, Fault::CrashLoop) => self.pods[ORDERS].push(new),
+            (Trigger::Release, _) => self.pods[ORDERS] = vec![new; PODS],
             _ => {}
         }
         self.with = with;
@@ -116,18 +116,18 @@ impl Cluster {
         value * (1.0 + share * ((0..12).map(|_| self.unit()).sum::<f64>() - 6.0))
     }
 
-    /// Returns the signals of one second. `ill_s` is the number of seconds since the beginning of the fault.
-    fn report(&mut self, second: i64, fault: Fault, ill_s: i64) -> Vec<Signal> {
+    /// Returns the signals of one second. `fault_age_s` is the number of seconds since the beginning of the fault.
+    fn report(&mut self, second: i64, fault: Fault, fault_age_s: i64) -> Vec<Signal> {
         let at = START.plus_ms(second * 1_000);
         let mut sent = Vec::new();
         for (service, (name, ..)) in SERVICES.iter().enumerate() {
             let fault = if *name == "orders" { fault } else { Fault::None };
             for pod in 0..self.pods[service].len() {
                 // Only the pod that the release added does not start.
-                let fault = if fault == Fault::CrashLoop && self.with == With::Release && pod < PODS { Fault::None } else { fault };
+                let fault = if fault == Fault::CrashLoop && self.with == Trigger::Release && pod < PODS { Fault::None } else { fault };
                 // `kubeletstats` reports every 20 s, `k8s_cluster` every 10 s, and each SDK every 60 s with its own offset.
                 if second % 10 == 0 {
-                    sent.extend(self.collected(service, pod, at, second % 20 == 0, fault, ill_s));
+                    sent.extend(self.collected(service, pod, at, second % 20 == 0, fault, fault_age_s));
                 }
                 if pod < PODS && second % 60 == (17 * service as i64 + 29 * pod as i64) / 5 * 5 % 60 {
                     sent.extend(self.program(service, pod, at, fault));
@@ -137,14 +137,14 @@ impl Cluster {
         sent
     }
 
-    fn collected(&mut self, service: usize, pod: usize, at: Timestamp, is_kubelet: bool, fault: Fault, ill_s: i64) -> Vec<Signal> {
+    fn collected(&mut self, service: usize, pod: usize, at: Timestamp, is_kubelet: bool, fault: Fault, fault_age_s: i64) -> Vec<Signal> {
         let name = SERVICES[service].0;
         let memory = match fault {
-            Fault::Leak => (0.45 + 0.000_6 * ill_s as f64).min(0.99),
-            Fault::Kills if ill_s % 300 > 240 => 0.985,
+            Fault::Leak => (0.45 + 0.000_6 * fault_age_s as f64).min(0.99),
+            Fault::Kills if fault_age_s % 300 > 240 => 0.985,
             _ => 0.45,
         };
-        if (fault == Fault::Kills && ill_s > 0 && ill_s % 300 == 0) || (fault == Fault::CrashLoop && ill_s % 60 == 0) {
+        if (fault == Fault::Kills && fault_age_s > 0 && fault_age_s % 300 == 0) || (fault == Fault::CrashLoop && fault_age_s % 60 == 0) {
             self.pods[service][pod].restarts += 1.0;
         }
         let memory = (self.around(memory, 0.004) * LIMIT).min(LIMIT);
@@ -201,7 +201,7 @@ impl Cluster {
     fn program(&mut self, service: usize, pod: usize, at: Timestamp, fault: Fault) -> Vec<Signal> {
         let template = self.sdk[service].clone();
         let (template_of, started) = (self.pods[service][pod].template, START.plus_ms(self.pods[service][pod].started * 1_000));
-        let load = if service == ORDERS && self.with == With::Load { 2.5 } else { 1.0 };
+        let load = if service == ORDERS && self.with == Trigger::Load { 2.5 } else { 1.0 };
         self.pods[service][pod].histograms.resize(template.len(), (Vec::new(), 0.0));
         let mut sent = Vec::new();
         for (place, mut point) in template.into_iter().enumerate() {
@@ -296,19 +296,19 @@ fn watch(marked: bool) -> Watch {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn nothing_is_told_of_quiet_hours() {
+fn quiet_hours_open_no_incident() {
     for marked in [true, false] {
         let (mut watch, mut cluster) = (watch(marked), Cluster::new(1, marked));
         play(&mut watch, &mut cluster, 0..2 * 3_600, Fault::None);
         assert_eq!(watch.opened, [], "{:?}", watch.seen);
-        assert_eq!(watch.detector.services().count(), SERVICES.len(), "programs whose own name is another are no further services");
+        assert_eq!(watch.detector.services().count(), SERVICES.len(), "service aliases do not count as extra services");
         assert_eq!(watch.detector.unattributed().count(), 0);
     }
 }
 
 /// Simulates half an hour without a fault, and then the fault. Returns each change of the diagnosis with the number of seconds since the
 /// beginning of the fault.
-fn said_of(fault: Fault, with: With, minutes: i64, marked: bool) -> (Watch, Vec<(i64, String)>) {
+fn diagnose_fault(fault: Fault, with: Trigger, minutes: i64, marked: bool) -> (Watch, Vec<(i64, String)>) {
     const QUIET_S: i64 = 1_800;
     let (mut watch, mut cluster) = (watch(marked), Cluster::new(2, marked));
     play(&mut watch, &mut cluster, 0..QUIET_S, Fault::None);
@@ -318,19 +318,19 @@ fn said_of(fault: Fault, with: With, minutes: i64, marked: bool) -> (Watch, Vec<
     assert!(watch.opened.iter().all(|(service, _)| service == "shop/orders"), "{fault:?}: {:?}", watch.opened);
     // Stale evidence does not change the diagnosis.
     let is_news = |verdict: &Verdict| !matches!(verdict, Verdict::Abstained { why: Abstention::Stale });
-    let mut said: Vec<_> = watch
-        .said
+    let mut verdicts: Vec<_> = watch
+        .verdicts
         .iter()
         .filter(|(_, verdict)| is_news(verdict))
         .map(|(at, verdict)| (at.since_ms(START) / 1_000 - QUIET_S, in_short(verdict)))
         .collect();
-    said.dedup_by(|next, before| next.1 == before.1);
+    verdicts.dedup_by(|next, before| next.1 == before.1);
     let after_s = watch.first_opened.map(|at| at.since_ms(START) / 1_000 - QUIET_S);
-    println!("{fault:?} with {with:?}, marked {marked}: incident after {after_s:?} s, {:?}, then {said:?}", watch.opened);
+    println!("{fault:?} with {with:?}, marked {marked}: incident after {after_s:?} s, {:?}, then {verdicts:?}", watch.opened);
     // Load may ebb, and a new release may settle. Eight reports show whether it does.
-    let may_pass_s = if with == With::Nothing { 120 } else { 480 };
-    assert!(!said.iter().any(|(after_s, said)| said == "passes" && *after_s > may_pass_s), "{fault:?} lasts: {said:?}");
-    (watch, said)
+    let may_pass_s = if with == Trigger::Nothing { 120 } else { 480 };
+    assert!(!verdicts.iter().any(|(after_s, verdict)| verdict == "passes" && *after_s > may_pass_s), "{fault:?} lasts: {verdicts:?}");
+    (watch, verdicts)
 }
 
 fn in_short(verdict: &Verdict) -> String {
@@ -343,7 +343,7 @@ fn in_short(verdict: &Verdict) -> String {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn each_fault_is_told_of_the_workload_that_has_it() {
+fn attributes_each_fault_to_its_workload() {
     let faults = [
         (Fault::Latency, 5, Symptom::LatencyHigh, "unknown"),
         (Fault::Errors, 5, Symptom::ErrorRateHigh, "unknown"),
@@ -354,28 +354,28 @@ fn each_fault_is_told_of_the_workload_that_has_it() {
         (Fault::Disk, 3, Symptom::DiskFilling, "disk_filling of orders"),
     ];
     for (marked, (fault, minutes, symptom, expected)) in [true, false].into_iter().flat_map(|marked| faults.map(|fault| (marked, fault))) {
-        let (watch, said) = said_of(fault, With::Nothing, minutes, marked);
+        let (watch, verdicts) = diagnose_fault(fault, Trigger::Nothing, minutes, marked);
         assert!(watch.seen.contains(&("shop/orders".to_owned(), symptom)), "{fault:?}: {:?}", watch.seen);
-        let lasting: Vec<_> = said.iter().map(|(_, said)| said.as_str()).filter(|said| *said != "passes").collect();
-        assert_eq!(lasting, [expected], "{fault:?}: {said:?}");
+        let lasting: Vec<_> = verdicts.iter().map(|(_, verdict)| verdict.as_str()).filter(|verdict| *verdict != "passes").collect();
+        assert_eq!(lasting, [expected], "{fault:?}: {verdicts:?}");
     }
 }
 
 /// Telemetry does not report releases. The detector recognizes one by new pods with another template.
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn a_fault_that_came_with_a_release_or_with_load_has_its_cause_named_once_and_for_all() {
+fn diagnosis_is_stable_after_release_or_load() {
     let faults = [
-        (Fault::Latency, With::Release, "bad_deployment of orders"),
-        (Fault::Errors, With::Release, "bad_deployment of orders"),
-        (Fault::CrashLoop, With::Release, "crash_loop of orders"),
-        (Fault::Cpu, With::Load, "load_surge of orders"),
+        (Fault::Latency, Trigger::Release, "bad_deployment of orders"),
+        (Fault::Errors, Trigger::Release, "bad_deployment of orders"),
+        (Fault::CrashLoop, Trigger::Release, "crash_loop of orders"),
+        (Fault::Cpu, Trigger::Load, "load_surge of orders"),
     ];
     for (marked, (fault, with, expected)) in [true, false].into_iter().flat_map(|marked| faults.map(|fault| (marked, fault))) {
-        let (_, said) = said_of(fault, with, 8, marked);
+        let (_, verdicts) = diagnose_fault(fault, with, 8, marked);
         let named: Vec<_> =
-            said.iter().skip_while(|(_, said)| said == "unknown" || said == "passes").map(|(_, said)| said.as_str()).collect();
-        assert_eq!(named, [expected], "{fault:?} with {with:?}: {said:?}");
-        assert!(said.last().is_some_and(|(after_s, _)| *after_s <= 480), "{fault:?} with {with:?}: {said:?}");
+            verdicts.iter().skip_while(|(_, verdict)| verdict == "unknown" || verdict == "passes").map(|(_, verdict)| verdict.as_str()).collect();
+        assert_eq!(named, [expected], "{fault:?} with {with:?}: {verdicts:?}");
+        assert!(verdicts.last().is_some_and(|(after_s, _)| *after_s <= 480), "{fault:?} with {with:?}: {verdicts:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Log records: Kubernetes events in both shapes, and lines of files that have no severity.
+//! Tests log records: both formats of Kubernetes events, and log lines without a severity.
 
 use super::incidents::Watch;
 use super::{detector, signals, workload};
@@ -6,7 +6,7 @@ use picket_core::anomaly::Symptom;
 use picket_core::signal::Signal;
 use picket_detection::measure::is_error;
 
-/// Whose each event is, its reason and how often it happened.
+/// Returns the workload, reason and count of each event.
 fn events(file: &str) -> Vec<String> {
     let detector = detector();
     let row = |signal: &Signal| {
@@ -19,7 +19,7 @@ fn events(file: &str) -> Vec<String> {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn an_event_that_is_sent_as_its_object_tells_of_the_pods_workload() {
+fn attributes_event_object_to_workload() {
     let expected = ["Pulled 1", "Created 1", "Started 1", "BackOff 1", "BackOff 4"].map(|event| format!("shop/checkout {event}"));
     assert_eq!(events("built-kubelet-events"), expected);
     assert_eq!(events("k8sobjects-events")[0], "default/test-k8sobjects-receiver TestEvent ");
@@ -30,7 +30,7 @@ fn an_event_that_is_sent_as_its_object_tells_of_the_pods_workload() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn lines_without_a_severity_say_which_are_errors() {
+fn detects_errors_without_severity() {
     let detector = detector();
     let errors = signals("otel/logs/filelog.json").into_iter().filter_map(|signal| {
         let Signal::Log(log) = &signal else { panic!("{signal:?}") };

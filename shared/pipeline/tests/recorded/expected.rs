@@ -1,35 +1,34 @@
-//! What the recordings hold, from the emitters' documentation: by the names of metrics and of objects.
+//! The expected meaning of each recorded metric and object, according to the emitters' documentation.
 
 use picket_detection::measure::Measure::{self, *};
 
-/// What a metric says.
 #[derive(Copy, Clone, Debug)]
-pub enum Says {
+pub enum Expectation {
     /// A value of a measure.
     Value(Measure),
-    /// Calls; `calls.rs` tells which.
+    /// Request metrics, which `calls.rs` checks.
     Calls,
-    /// Nothing that is used, and why.
+    /// An unused metric, with the reason.
     Nothing(&'static str),
 }
 
-use Says::{Calls, Nothing, Value};
+use Expectation::{Calls, Nothing, Value};
 
-const NODE: &str = "it speaks of a node, which belongs to no workload";
+const NODE: &str = "node metrics belong to no workload";
 const SET: &str = "the kernel and the kubelet judge memory by the working set";
-const FAULTS: &str = "pages are read back all the time; what hurts shows in the durations of requests";
+const FAULTS: &str = "page faults are normal; harmful ones show up in request latency";
 const TRAFFIC: &str = "traffic is counted in requests";
-const ROLLOUT: &str = "how far a rollout is, the observer reads from the cluster's API";
+const ROLLOUT: &str = "the observer reads rollout progress from the cluster's API";
 const OBJECT: &str = "the observer reads the object from the cluster's API";
 const PROBE: &str = "a probe from outside belongs to no workload";
-const PEAK: &str = "of the same delays the 99th percentile says most";
-const HEAP: &str = "of the same heap the used bytes say most";
+const PEAK: &str = "the 99th percentile is more useful";
+const HEAP: &str = "the used heap size is more useful";
 const TWICE: &str = "the histogram beside it counts the same calls";
 const PROXY: &str = "a gauge or counter of the proxy itself, without a meaning for users";
-const SCRAPE: &str = "it speaks of the scrape";
+const SCRAPE: &str = "it describes the scrape itself";
 
 /// Every metric of the recordings.
-pub const METRICS: &[(&str, Says)] = &[
+pub const METRICS: &[(&str, Expectation)] = &[
     ("container.cpu.usage", Value(CpuUse)),
     ("container.cpu.time", Value(CpuTime)),
     ("container.memory.working_set", Value(MemoryUse)),
@@ -116,7 +115,7 @@ pub const METRICS: &[(&str, Says)] = &[
     ("traces_service_graph_request_client", Calls),
     ("traces_service_graph_request_total", Nothing(TWICE)),
     ("http.server.active_requests", Value(RequestsActive)),
-    ("http.server.response.size", Nothing("large answers are no trouble")),
+    ("http.server.response.size", Nothing("large responses are not a fault")),
     ("nodejs.eventloop.utilization", Value(RuntimeBusy)),
     ("nodejs.eventloop.delay.p99", Value(RuntimePause)),
     ("nodejs.eventloop.time", Nothing("the utilization is its share")),

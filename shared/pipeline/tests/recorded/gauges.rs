@@ -1,7 +1,6 @@
-//! Every point of every recording of metrics is accounted for: it has the measure, value and workload that the file shows, or a reason why
-//! nothing is read from it.
+//! Checks that every recorded metric point has the expected measure, value and workload, or a stated reason for being unused.
 
-use super::expected::{METRICS, Says, WORKLOADS};
+use super::expected::{METRICS, Expectation, WORKLOADS};
 use super::{detector, read, text, workload};
 use picket_core::signal::Signal;
 use picket_detection::measure::{Meaning, meaning};
@@ -30,7 +29,7 @@ fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
     value[key].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// A number as OTLP/JSON writes it: whole ones are text.
+/// Parses an OTLP/JSON number. Integers are encoded as strings.
 fn number(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| value.as_str()?.parse().ok())
 }
@@ -43,24 +42,24 @@ fn expected_workload(resource: &Value) -> &'static str {
     found.map_or("nameless", |(_, workload)| workload)
 }
 
-/// Workload, measure and value of each point, read from the JSON itself; and how many points there are.
+/// Reads the workload, measure and value of each point directly from the JSON. Also counts the request metrics and all points.
 fn expected(body: &str) -> (Vec<String>, usize, usize) {
     let body: Value = serde_json::from_str(body).unwrap();
     let (mut rows, mut calls, mut all) = (Vec::new(), 0, 0);
     for resource in list(&body, "resourceMetrics") {
         for metric in list(resource, "scopeMetrics").iter().flat_map(|scope| list(scope, "metrics")) {
             let name = metric["name"].as_str().unwrap();
-            let says = METRICS.iter().find(|(known, _)| *known == name).unwrap_or_else(|| panic!("{name} is not accounted for")).1;
+            let expectation = METRICS.iter().find(|(known, _)| *known == name).unwrap_or_else(|| panic!("{name} is not accounted for")).1;
             let points = ["gauge", "sum", "histogram"].iter().flat_map(|kind| list(&metric[*kind], "dataPoints"));
             for point in points {
                 all += 1;
-                match says {
-                    Says::Value(measure) => {
+                match expectation {
+                    Expectation::Value(measure) => {
                         let value = number(&point["asDouble"]).or_else(|| number(&point["asInt"])).or_else(|| number(&point["sum"]));
                         rows.push(format!("{} {measure:?} {}", expected_workload(&resource["resource"]), value.unwrap()));
                     }
-                    Says::Calls => calls += 1,
-                    Says::Nothing(reason) => assert!(!reason.is_empty()),
+                    Expectation::Calls => calls += 1,
+                    Expectation::Nothing(reason) => assert!(!reason.is_empty()),
                 }
             }
         }
@@ -71,7 +70,7 @@ fn expected(body: &str) -> (Vec<String>, usize, usize) {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn every_point_is_read_as_the_file_shows_it() {
+fn parsed_points_match_recordings() {
     let (detector, mut measured, mut total) = (detector(), 0, 0);
     for (file, least) in FILES {
         let body = text(&format!("otel/metrics/{file}.json"));

@@ -30,7 +30,7 @@ pub struct Watch {
     pub opened: Vec<(String, Vec<Symptom>)>,
     pub first_opened: Option<Timestamp>,
     /// The verdicts about the open incidents, with their times.
-    pub said: Vec<(Timestamp, Verdict)>,
+    pub verdicts: Vec<(Timestamp, Verdict)>,
     ticks: u64,
     /// Every observed symptom, with its service.
     pub seen: BTreeSet<(String, Symptom)>,
@@ -47,7 +47,7 @@ impl Watch {
             now: None,
             opened: Vec::new(),
             first_opened: None,
-            said: Vec::new(),
+            verdicts: Vec::new(),
             ticks: 0,
             seen: BTreeSet::new(),
         }
@@ -95,8 +95,8 @@ impl Watch {
             reliability: Default::default(),
             post_mortems: Arc::default(),
         };
-        let said = self.correlator.open().map(|incident| (now, ENGINE.diagnose_now(incident, &context).unwrap().verdict));
-        self.said.extend(said);
+        let verdicts = self.correlator.open().map(|incident| (now, ENGINE.diagnose_now(incident, &context).unwrap().verdict));
+        self.verdicts.extend(verdicts);
     }
 
     fn tick(&mut self) {
@@ -122,7 +122,7 @@ impl Watch {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn a_kill_for_want_of_memory_is_told_without_its_reason() {
+fn detects_oom_kill_without_termination_reason() {
     let mut watch = Watch::new();
     watch.play(signals("otel/metrics/built-oom-kill.json"));
     assert!(watch.seen.contains(&("shop/checkout".to_owned(), Symptom::OomKilled)), "{:?}", watch.seen);
@@ -131,7 +131,7 @@ fn a_kill_for_want_of_memory_is_told_without_its_reason() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn a_certificate_that_expires_belongs_to_the_host_that_shows_it() {
+fn attributes_expiring_certificate_to_host() {
     let mut watch = Watch::new();
     watch.play(signals("otel/metrics/built-tlscheck.json"));
     assert_eq!(watch.opened, [("/api.example.com".to_owned(), vec![Symptom::CertificateExpiring])], "two days are left");

@@ -1,6 +1,6 @@
-//! Telemetry as real emitters send it: for each recording workload, measure and value are those that the file shows.
+//! Tests with telemetry that was recorded from real emitters.
 //!
-//! The recordings lie outside the repository, in the folder that `PICKET_DATA` names.
+//! The recordings are outside the repository, in the directory `PICKET_DATA`.
 
 mod alerts;
 mod calls;
@@ -19,17 +19,17 @@ use picket_core::time::Timestamp;
 use picket_detection::{DetectionSettings, Detector};
 use std::path::PathBuf;
 
-/// What the signals of a file are stamped with that have no time.
+/// The timestamp for signals that have none.
 const RECEIVED: Timestamp = Timestamp(1_797_555_600_000);
 
-/// The text of a file of the data. One that is missing fails the test.
+/// Reads a data file. Panics if it is missing.
 fn text(path: &str) -> String {
     let folder = std::env::var_os("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
     let path = PathBuf::from(folder).join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// A request as the gateway reads it; nothing of a recording is turned away.
+/// Parses a request like the gateway, and asserts that nothing is rejected.
 fn read(body: &str) -> Vec<Signal> {
     let (batches, rejected) = normalise_json(body.as_bytes(), &"east".into(), RECEIVED).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(rejected.count, 0, "{}", rejected.message());
@@ -44,7 +44,7 @@ fn detector() -> Detector {
     Detector::new(DetectionSettings::default())
 }
 
-/// Whose a signal is, as `namespace/name`, or why it belongs to no workload.
+/// Returns a signal's workload as `namespace/name`, or the reason why it has none.
 fn workload(detector: &Detector, signal: &Signal) -> String {
     match detector.workload_of(signal) {
         Ok(id) => format!("{}/{}", id.namespace, id.name),

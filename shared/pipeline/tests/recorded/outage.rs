@@ -1,4 +1,4 @@
-//! Two programs with SDKs at their defaults, every minute: the one that is slow is named, and not the one that waits for it.
+//! Two services report once a minute with default SDK settings. The incident must name the slow service, not its caller.
 
 use super::incidents::Watch;
 use super::signals;
@@ -7,13 +7,13 @@ use picket_core::signal::{MetricValue, Signal};
 use picket_core::time::Timestamp;
 
 const MINUTE_MS: i64 = 60_000;
-/// Minutes of quiet, and of an outage.
+/// Durations of the two periods, in minutes.
 const QUIET: u64 = 30;
 const OUTAGE: u64 = 6;
-/// Buckets by which requests are slower in the outage: some ten times.
+/// Number of histogram buckets by which latency rises in the outage, which is about a factor of ten.
 const SLOWER: usize = 5;
 
-/// The first export of a recording, as often as minutes have passed; of those the last `slow` ones were slower.
+/// Returns the cumulative metrics after `minute` repetitions of a recording's first export. The last `slow` repetitions have higher latency.
 fn report(file: &str, minute: u64, phase_s: i64, slow: u64) -> Vec<Signal> {
     let recorded = signals(&format!("otel/metrics/{file}.json"));
     let first = recorded.iter().map(Signal::at).min().unwrap();
@@ -37,7 +37,7 @@ fn report(file: &str, minute: u64, phase_s: i64, slow: u64) -> Vec<Signal> {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn the_slow_callee_is_named_whichever_of_the_two_reports_first() {
+fn blames_slow_callee_in_any_report_order() {
     // `storefront` calls `catalog`, as their traces show.
     for (caller_s, callee_s) in [(0, 30), (30, 0), (10, 10)] {
         let mut watch = Watch::new();

@@ -1,4 +1,4 @@
-//! Spans: who calls whom, and how a service does that measures nothing else.
+//! Tests the call graph and the service health that are derived from spans.
 
 use super::incidents::Watch;
 use super::{detector, signals, workload};
@@ -31,7 +31,7 @@ fn the_traces_of_five_programs_join_into_one_graph() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn totals_of_flows_and_connectors_tell_who_calls_whom() {
+fn builds_graph_from_flows_and_connectors() {
     let expected = ["shop/checkout → shop/StatefulSet/orders-db", "shop/gateway → kube-system/coredns", "shop/gateway → shop/checkout"];
     assert_eq!(calls(&["otel/metrics/built-obi-flows.json"]), expected);
     assert_eq!(calls(&["otel/metrics/servicegraph.json"]), ["/foo-server → /bar-requester"]);
@@ -39,7 +39,7 @@ fn totals_of_flows_and_connectors_tell_who_calls_whom() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn a_program_without_the_name_of_its_pod_is_known_by_its_container() {
+fn attributes_spans_by_container_id() {
     let mut detector = detector();
     let all = signals("otel/traces/node-express.json");
     let sent = all[0].resource().attributes["container.id"].clone();
@@ -49,7 +49,7 @@ fn a_program_without_the_name_of_its_pod_is_known_by_its_container() {
     assert!(all.iter().all(|signal| workload(&detector, signal) == "shop/edge"), "it calls itself gateway");
 }
 
-/// The recorded spans of a gRPC server, which sends no metrics, every minute anew, so many times as slow.
+/// Replays the spans of a gRPC server without metrics once a minute, then slows them down.
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn a_slow_service_without_metrics_is_found_by_its_spans() {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_target_that_is_not_ready_holds_up_no_other() {
+async fn unready_target_does_not_block_others() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.not_ready.store(2, Ordering::SeqCst);
@@ -20,54 +20,54 @@ async fn a_target_that_is_not_ready_holds_up_no_other() {
 }
 
 #[tokio::test]
-async fn what_was_made_ready_is_taken_back_when_the_act_is_cancelled() {
+async fn cleans_up_after_cancelled_action() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.not_ready.store(9, Ordering::SeqCst);
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.set("act-1", EntryState::Expired);
-    world.told();
+    world.calls();
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.told(), Vec::<String>::new(), "it is proposed anew, and takes up what it had made ready");
-    // Proposed again, and cancelled before it was permitted: no permit of it was ever seen here.
+    assert_eq!(world.calls(), Vec::<String>::new(), "a new proposal will reuse the preparation");
+    // The work is proposed again and cancelled before the actuator sees a permit.
     world.permit("act-2", "shop");
     world.ledger.lock().unwrap().changes.pop();
     world.set("act-2", EntryState::Cancelled);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), Vec::<String>::new(), "a STOP may be behind it, and its fences come first");
+    assert_eq!(world.calls(), Vec::<String>::new(), "a STOP may have caused the cancellation, and its fences come first");
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.told(), ["abandon, unlocked"], "once");
+    assert_eq!(world.calls(), ["abandon, unlocked"], "once");
 }
 
 #[tokio::test]
-async fn a_forge_that_is_away_slows_no_step_down_and_is_asked_again() {
+async fn retries_failed_cleanup_after_pause() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.not_ready.store(1, Ordering::SeqCst);
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.set("act-1", EntryState::Cancelled);
-    world.sinks_away.store(true, Ordering::SeqCst);
-    world.told();
+    world.targets_unavailable.store(true, Ordering::SeqCst);
+    world.calls();
     for _ in 0..5 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.told(), ["abandon, unlocked"], "not at every step");
-    world.sinks_away.store(false, Ordering::SeqCst);
+    assert_eq!(world.calls(), ["abandon, unlocked"], "not at every step");
+    world.targets_unavailable.store(false, Ordering::SeqCst);
     world.pass_ms(30_000);
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.told(), ["abandon, unlocked"]);
+    assert_eq!(world.calls(), ["abandon, unlocked"]);
 }
 
 #[tokio::test]
-async fn what_is_wanted_again_is_not_taken_back() {
+async fn skips_cleanup_of_work_permitted_again() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.not_ready.store(2, Ordering::SeqCst);
@@ -78,6 +78,6 @@ async fn what_is_wanted_again_is_not_taken_back() {
     world.step(&mut actuator).await.unwrap_err();
     world.step(&mut actuator).await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert!(!world.told().iter().any(|told| told.starts_with("abandon")), "the same work, under another entry");
+    assert!(!world.calls().iter().any(|calls| calls.starts_with("abandon")), "the same work, under another entry");
     assert_eq!(world.state("act-2"), EntryState::Observing);
 }

@@ -1,4 +1,4 @@
-//! The state of services at one moment, and the judgement about an action that it allows.
+//! Samples of service health, and the verdict that one sample gives on an action.
 
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
@@ -10,27 +10,25 @@ use std::collections::BTreeMap;
 /// The state of one service at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Health {
-    /// The time of the look.
     pub at: Timestamp,
     /// The active symptoms of the service.
     pub active: Vec<Symptom>,
     /// 95th percentile of its latency; `None` without requests.
     pub p95_s: Option<f64>,
-    /// The usual value.
+    /// The baseline of `p95_s`.
     pub p95_usual_s: Option<f64>,
     /// The share of requests that fail, 0..1.
     pub error_ratio: Option<f64>,
-    /// The usual value.
+    /// The baseline of `error_ratio`.
     pub error_ratio_usual: Option<f64>,
     /// The time of the report that these figures come from, and the usual time between two reports in ms; `None` if the service reports
     /// nothing.
     pub reported: Option<(Timestamp, i64)>,
 }
 
-/// The target of an action, with its callers and unrelated services.
+/// The health of an action's target, its callers and unrelated services at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Look {
-    /// The target.
+pub struct Sample {
     pub target: Health,
     /// The callers of the target, because harm of the action appears there too.
     pub callers: BTreeMap<ServiceId, Health>,
@@ -58,18 +56,18 @@ const SILENT_REPORTS: i64 = 3;
 const SILENT_MS: i64 = 20_000;
 
 impl Health {
-    /// Returns whether the service still sends reports. The age of a look is then the age of the last report.
+    /// Returns whether the service still sends reports. The age of a sample is then the age of the last report.
     pub(super) fn reports(&self) -> bool {
         self.reported.is_some_and(|(last, every_ms)| self.at.since_ms(last) <= SILENT_MS.max(SILENT_REPORTS * every_ms))
     }
 
     /// Returns whether the latency is normal or unknown.
-    pub(super) fn is_fast(&self) -> bool {
+    pub(super) fn has_normal_latency(&self) -> bool {
         within(self.p95_s, self.p95_usual_s, |now, usual| now <= usual * LATENCY_USUAL + LATENCY_FLOOR_S)
     }
 
     /// Returns whether the error ratio is normal or unknown.
-    pub(super) fn is_right(&self) -> bool {
+    pub(super) fn has_normal_errors(&self) -> bool {
         within(self.error_ratio, self.error_ratio_usual, |now, usual| now <= usual + ERRORS_USUAL)
     }
 
@@ -89,11 +87,10 @@ impl Health {
     }
 }
 
-/// The judgement of one look.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Word {
+pub(super) struct SampleVerdict {
     /// Whether the target is healthy.
-    pub well: bool,
+    pub healthy: bool,
     /// How the target or a caller is worse than before the action.
     pub harm: Option<String>,
     /// Whether the whole cluster is worse too, so that the action may not be the cause.
@@ -102,22 +99,22 @@ pub(super) struct Word {
     pub report: Option<(Timestamp, i64)>,
 }
 
-/// Compares a look with the one before the action. The figures of a quarantined workload are ignored, because the action cuts it off on
+/// Compares a sample with the one before the action. The figures of a quarantined workload are ignored, because the action cuts it off on
 /// purpose.
-pub(super) fn read(kind: RemediationKind, symptoms: &[Symptom], before: &Look, now: &Look) -> Word {
+pub(super) fn evaluate(kind: RemediationKind, symptoms: &[Symptom], before: &Sample, now: &Sample) -> SampleVerdict {
     if kind == RemediationKind::Quarantine {
-        return Word { well: !now.target.active.contains(&Symptom::SecurityFinding), ..Word::default() };
+        return SampleVerdict { healthy: !now.target.active.contains(&Symptom::SecurityFinding), ..SampleVerdict::default() };
     }
     let counts = |s: &Symptom| has_impact(*s) || (is_risk(*s) && symptoms.contains(s));
-    let well = !now.target.active.iter().any(counts) && now.target.is_fast() && now.target.is_right();
+    let healthy = !now.target.active.iter().any(counts) && now.target.has_normal_latency() && now.target.has_normal_errors();
     let happened = new_symptom(symptoms, before, now).map(|why| (why, None));
     let harm =
         happened.or_else(|| Some((now.target.worse_than(&before.target)?, now.target.reported))).or_else(|| caller_harmed(before, now));
     let (harm, report) = harm.map_or((None, now.target.reported), |(why, report)| (Some(why), report));
-    Word { well, harm, common: is_common(before, now), report: report.filter(|_| before.target.reports()) }
+    SampleVerdict { healthy, harm, common: is_common(before, now), report: report.filter(|_| before.target.reports()) }
 }
 
-fn new_symptom(symptoms: &[Symptom], before: &Look, now: &Look) -> Option<String> {
+fn new_symptom(symptoms: &[Symptom], before: &Sample, now: &Sample) -> Option<String> {
     let new = now.target.active.iter().find(|s| {
         matches!(s, Symptom::CrashLoop | Symptom::OomKilled | Symptom::ReplicasUnavailable)
             && !before.target.active.contains(s)
@@ -128,15 +125,15 @@ fn new_symptom(symptoms: &[Symptom], before: &Look, now: &Look) -> Option<String
 
 /// Finds a caller that was healthy before the action and is worse now, and returns the reason with the caller's report. A caller that was
 /// unhealthy before proves nothing about the action.
-fn caller_harmed(before: &Look, now: &Look) -> Option<(String, Option<(Timestamp, i64)>)> {
+fn caller_harmed(before: &Sample, now: &Sample) -> Option<(String, Option<(Timestamp, i64)>)> {
     now.callers.iter().find_map(|(service, health)| {
-        let then = before.callers.get(service).filter(|then| then.is_fast() && then.is_right())?;
+        let then = before.callers.get(service).filter(|then| then.has_normal_latency() && then.has_normal_errors())?;
         health.worse_than(then).map(|why| (format!("at its caller {service}: {why}"), health.reported))
     })
 }
 
 /// Returns whether at least half of the peers are worse too.
-fn is_common(before: &Look, now: &Look) -> bool {
+fn is_common(before: &Sample, now: &Sample) -> bool {
     let compared: Vec<_> = now.peers.iter().filter_map(|(service, health)| Some((health, before.peers.get(service)?))).collect();
     let worse = compared.iter().filter(|(health, then)| health.worse_than(then).is_some()).count();
     compared.len() >= PEERS_MIN && worse * 2 >= compared.len()

@@ -2,7 +2,7 @@
 //! certificates.
 
 use super::{Record, created};
-use crate::fields::{Condition, condition, count, list, owned, text, texts, time, truth};
+use crate::fields::{Condition, condition, count, list, owned, text, texts, time, boolean};
 use picket_core::quantity;
 use picket_core::time::Timestamp;
 use serde_json::Value;
@@ -25,7 +25,7 @@ impl Record for Node {
             ready: condition(object, "Ready"),
             created: created(object),
             pressures: pressures.map(|name| (name, condition(object, name))).into_iter().filter(|(_, is)| is.holds == Some(true)).collect(),
-            cordoned: truth(object, "/spec/unschedulable"),
+            cordoned: boolean(object, "/spec/unschedulable"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What people do about a trouble while picket's proposal for it waits, was only shadowed, or came to nothing: it judges the proposal.
+//! Compares proposals that Picket did not execute with the changes that operators made instead. The result is evidence for or against the proposal.
 
 use picket_core::coordination::LedgerEntry;
 use picket_core::foreign::{self, ForeignEvidence};
@@ -8,43 +8,43 @@ use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
-/// What is done within this of a proposal is done about the same trouble.
+/// A change within this time after a proposal counts as a response to the same incident.
 const WITHIN_MS: i64 = 3_600_000;
-/// Proposals that are remembered: the oldest go.
-pub(super) const WISHES_MAX: usize = 64;
+/// Maximum number of tracked proposals. The oldest are dropped first.
+pub(super) const PROPOSALS_MAX: usize = 64;
 
-/// Proposals that picket has not carried out, and what was read of their services last.
+/// Proposals that were not executed, and the last readings of each service.
 #[derive(Debug, Default)]
-pub(super) struct ByOthers {
-    wishes: BTreeMap<EntryId, (Timestamp, LedgerEntry)>,
+pub(super) struct ForeignChanges {
+    proposals: BTreeMap<EntryId, (Timestamp, LedgerEntry)>,
     read: BTreeMap<ServiceId, (Timestamp, Readings)>,
     found: VecDeque<(EntryId, ForeignEvidence)>,
 }
 
-impl ByOthers {
-    /// The ledger's newest word on an entry.
-    pub fn note(&mut self, entry: &LedgerEntry) {
+impl ForeignChanges {
+    /// Records the latest state of a ledger entry.
+    pub fn apply_entry(&mut self, entry: &LedgerEntry) {
         let Some((at, _)) = entry.history.first() else { return };
         let done = entry.claim.is_some() || entry.by_others.is_some() || entry.proposal.replay;
         if done || matches!(entry.work, Work::Undo { .. }) {
-            self.wishes.remove(&entry.id);
+            self.proposals.remove(&entry.id);
             return;
         }
-        self.wishes.insert(entry.id.clone(), (*at, entry.clone()));
-        if self.wishes.len() > WISHES_MAX
-            && let Some(oldest) = self.wishes.iter().min_by_key(|(_, (at, _))| *at).map(|(id, _)| id.clone())
+        self.proposals.insert(entry.id.clone(), (*at, entry.clone()));
+        if self.proposals.len() > PROPOSALS_MAX
+            && let Some(oldest) = self.proposals.iter().min_by_key(|(_, (at, _))| *at).map(|(id, _)| id.clone())
         {
-            self.wishes.remove(&oldest);
+            self.proposals.remove(&oldest);
         }
     }
 
-    /// One reading of a service, begun at `echo` (coordinator time).
+    /// Processes a reading of a service that started at `echo` (coordinator time).
     pub fn read(&mut self, service: &ServiceId, readings: &Readings, echo: Timestamp) {
         let before = self.read.insert(service.clone(), (echo, readings.clone()));
         let Some((before_at, before)) = before else { return };
         for (change, by) in foreign::changes(&before, readings) {
-            let of_service = self.wishes.iter().filter(|(_, (_, entry))| entry.work.action().service == *service);
-            // Read before the proposal was made, the change cannot have come before it.
+            let of_service = self.proposals.iter().filter(|(_, (_, entry))| entry.work.action().service == *service);
+            // The previous reading must not predate the proposal. Otherwise the change could have come first.
             let of_now = of_service.filter(|(_, (at, _))| before_at >= *at && echo.since_ms(*at) <= WITHIN_MS);
             let judged: Vec<_> = of_now
                 .filter_map(|(id, (_, entry))| {
@@ -53,19 +53,19 @@ impl ByOthers {
                 })
                 .collect();
             for (id, evidence) in judged {
-                self.wishes.remove(&id);
+                self.proposals.remove(&id);
                 self.found.push_back((id, evidence));
             }
         }
     }
 
-    /// What is to be told next.
+    /// Returns the next evidence to submit.
     pub fn first(&self) -> Option<&(EntryId, ForeignEvidence)> {
         self.found.front()
     }
 
-    /// It was told.
-    pub fn told(&mut self) {
+    /// Removes the first evidence after it was submitted.
+    pub fn mark_submitted(&mut self) {
         self.found.pop_front();
     }
 }

@@ -1,5 +1,4 @@
-//! What was claimed stays in the journal until a backup of the ledger covers it: after a restore it is all that is known of the time since
-//! (docs/protocol.md, "Restore from backup").
+//! Retains claims in the journal until a backup covers them. After a restore, the journal is the only record of actions since the backup (docs/protocol.md, "Restore from backup").
 
 use super::Actuator;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus};
@@ -9,32 +8,32 @@ use picket_core::restore::JournaledAct;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Acts in one page of an upload, and their JSON together: below what the coordinator takes in one request.
+/// Limits for one page of an upload. They keep it below the coordinator's maximum request size.
 const PAGE_ACTS_MAX: usize = 64;
 const PAGE_BYTES_MAX: usize = 512 << 10;
 
-/// What is over, oldest first.
+/// Finished entries that are still in the journal.
 #[derive(Debug)]
-pub(super) struct Kept {
-    entries: BTreeMap<EntryId, KeptEntry>,
-    /// Uploads that were begun: each page is a request of its own.
+pub(super) struct RetainedEntries {
+    entries: BTreeMap<EntryId, RetainedEntry>,
+    /// Number of uploads started. It gives each page a unique request id.
     uploads: u64,
 }
 
 #[derive(Debug)]
-struct KeptEntry {
+struct RetainedEntry {
     at: Timestamp,
-    /// The ledger holds its end up to this revision; `None` until the ledger was looked at again after it.
+    /// A ledger revision that includes the entry's result. `None` until the next status is read.
     revision: Option<u64>,
 }
 
-impl Kept {
+impl RetainedEntries {
     pub(super) const fn new() -> Self {
         Self { entries: BTreeMap::new(), uploads: 0 }
     }
 
     pub(super) fn add(&mut self, journal: &JournalEntry) {
-        self.entries.insert(journal.entry().clone(), KeptEntry { at: journal.at, revision: None });
+        self.entries.insert(journal.entry().clone(), RetainedEntry { at: journal.at, revision: None });
     }
 
     pub(super) fn contains(&self, entry: &EntryId) -> bool {
@@ -45,17 +44,17 @@ impl Kept {
         self.entries.clear();
     }
 
-    /// What need not be kept: a backup covers it, it is too old, or there is too much of it.
+    /// Removes and returns the entries that a backup covers or that exceed the age or count limit.
     fn take_covered(&mut self, status: &CoordinatorStatus, age_ms: i64, entries_max: usize) -> Vec<EntryId> {
-        for kept in self.entries.values_mut() {
-            kept.revision.get_or_insert(status.revision);
+        for retained in self.entries.values_mut() {
+            retained.revision.get_or_insert(status.revision);
         }
-        let is_done = |kept: &KeptEntry| {
-            kept.revision.is_some_and(|revision| revision <= status.backup_revision) || status.now.since_ms(kept.at) > age_ms
+        let is_done = |retained: &RetainedEntry| {
+            retained.revision.is_some_and(|revision| revision <= status.backup_revision) || status.now.since_ms(retained.at) > age_ms
         };
-        let mut done: Vec<EntryId> = self.entries.iter().filter(|(_, kept)| is_done(kept)).map(|(id, _)| id.clone()).collect();
+        let mut done: Vec<EntryId> = self.entries.iter().filter(|(_, retained)| is_done(retained)).map(|(id, _)| id.clone()).collect();
         let too_many = (self.entries.len() - done.len()).saturating_sub(entries_max);
-        let mut left: Vec<_> = self.entries.iter().filter(|(_, kept)| !is_done(kept)).map(|(id, kept)| (kept.at, id.clone())).collect();
+        let mut left: Vec<_> = self.entries.iter().filter(|(_, retained)| !is_done(retained)).map(|(id, retained)| (retained.at, id.clone())).collect();
         left.sort();
         done.extend(left.into_iter().take(too_many).map(|(_, id)| id));
         for id in &done {
@@ -65,7 +64,7 @@ impl Kept {
     }
 }
 
-/// At least one page: an empty journal says so.
+/// Returns at least one page, because an empty journal must be uploaded too.
 fn pages(acts: impl Iterator<Item = JournaledAct>) -> Vec<Vec<JournaledAct>> {
     let mut pages = vec![Vec::new()];
     let mut bytes = 0;
@@ -86,27 +85,27 @@ fn pages(acts: impl Iterator<Item = JournaledAct>) -> Vec<Vec<JournaledAct>> {
 
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock> Actuator<C, X, A, J, L> {
     pub(super) async fn forget_covered(&mut self, status: &CoordinatorStatus) -> PortResult<()> {
-        // A restored coordinator has not heard of what is kept here.
+        // A restored coordinator may not know these entries yet.
         if status.restore.is_some() {
             return Ok(());
         }
-        for entry in self.kept.take_covered(status, self.settings.journal_age_ms, self.settings.journal_entries_max) {
+        for entry in self.retained.take_covered(status, self.settings.journal_age_ms, self.settings.journal_entries_max) {
             self.ports.journal.forget(&entry).await?;
         }
         Ok(())
     }
 
-    /// After a restore: everything that the journal holds, once all of it is proven [M13].
-    pub(super) async fn upload_when_asked(&mut self, status: &CoordinatorStatus, epoch: u64) -> PortResult<()> {
+    /// Uploads the whole journal after a restore. Runs after the claims in it have been proven [M13].
+    pub(super) async fn upload_after_restore(&mut self, status: &CoordinatorStatus, epoch: u64) -> PortResult<()> {
         let asked = status.restore.as_ref().is_some_and(|restore| restore.journals_missing.contains(&self.settings.cluster));
         if !asked {
             return Ok(());
         }
         let pages = pages(self.ports.journal.open_entries().await?.into_iter().map(JournaledAct::from));
-        self.kept.uploads += 1;
+        self.retained.uploads += 1;
         let last = pages.len().saturating_sub(1);
         for (page, acts) in pages.into_iter().enumerate() {
-            let id = format!("journal-{}-{epoch}-{}-{page}", self.settings.cluster, self.kept.uploads);
+            let id = format!("journal-{}-{epoch}-{}-{page}", self.settings.cluster, self.retained.uploads);
             let command = Command::UploadJournal { actuator_epoch: epoch, acts, last: page == last };
             if let Answer::Refused { violations } = self.ports.coordinator.submit(id.into(), command).await? {
                 return Err(PortError::Refused { what: "journal".into(), why: format!("{violations:?}") });

@@ -1,4 +1,4 @@
-//! What a cluster's observer has told of its services.
+//! Caches the facts that a cluster's observer publishes.
 
 use crate::topics::{self, PublishedFacts, PublishedService};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
@@ -7,20 +7,20 @@ use picket_core::ports::{Bus, PortResult, Readings};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The observer's latest facts and sizes.
+/// The observer's latest facts and readings.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct FactsCache {
     /// `None` until the observer has read the cluster once.
     pub facts: Option<Arc<ClusterFacts>>,
     pub readings: BTreeMap<ServiceId, Readings>,
-    /// Facts of services that came before their reading.
+    /// Service facts that arrived before the first cluster facts.
     early: BTreeMap<ServiceId, ServiceFacts>,
     facts_revision: u64,
     services_revision: u64,
 }
 
-impl Told {
-    /// Takes what was put on the bus since the last time. What cannot be read is passed over: what was told before counts on.
+impl FactsCache {
+    /// Applies new values from the bus. If a value is invalid, the previous one is kept.
     pub async fn refresh<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
         for value in bus.latest(&topics::services(cluster), self.services_revision).await? {
             self.services_revision = value.revision;
@@ -31,7 +31,7 @@ impl Told {
         let topic = topics::facts(cluster);
         for value in bus.latest(&topic, self.facts_revision).await? {
             self.facts_revision = value.revision;
-            // Topics of clusters whose names only begin alike are found as well.
+            // The prefix also matches clusters whose names start with this one's.
             let published = Some(&value.value).filter(|_| value.topic == topic).and_then(|value| serde_json::from_slice(value).ok());
             if let Some(published) = published {
                 self.read(published);
@@ -40,19 +40,19 @@ impl Told {
         Ok(())
     }
 
-    fn take(&mut self, told: PublishedService) {
+    fn take(&mut self, update: PublishedService) {
         let services = match &mut self.facts {
             Some(facts) => &mut Arc::make_mut(facts).services,
             None => &mut self.early,
         };
-        match told.facts {
+        match update.facts {
             Some(known) => {
-                services.insert(told.service.clone(), known);
-                self.readings.insert(told.service, told.readings);
+                services.insert(update.service.clone(), known);
+                self.readings.insert(update.service, update.readings);
             }
             None => {
-                services.remove(&told.service);
-                self.readings.remove(&told.service);
+                services.remove(&update.service);
+                self.readings.remove(&update.service);
             }
         }
     }
@@ -81,26 +81,26 @@ mod tests {
         ServiceId::new("east", "shop", name)
     }
 
-    fn told(name: &str, is_there: bool) -> PublishedService {
+    fn update(name: &str, is_there: bool) -> PublishedService {
         PublishedService { service: id(name), facts: is_there.then(ServiceFacts::default), readings: Readings::default() }
     }
 
     #[test]
-    fn services_count_from_the_first_reading_on() {
-        let mut known = Told::default();
-        known.take(told("cart", true));
-        known.take(told("pay", true));
+    fn buffers_services_until_first_cluster_facts() {
+        let mut known = FactsCache::default();
+        known.take(update("cart", true));
+        known.take(update("pay", true));
         assert!(known.facts.is_none(), "the cluster was not read to its end");
         known.read(reading(1, &[], true));
-        known.take(told("pay", false));
+        known.take(update("pay", false));
         known.read(reading(2, &[], true));
         let facts = known.facts.unwrap();
         assert_eq!((facts.seq, facts.services.keys().collect::<Vec<_>>()), (2, vec![&id("cart")]));
     }
 
     #[test]
-    fn an_observer_of_the_first_releases_tells_all_at_once() {
-        let mut known = Told::default();
+    fn accepts_legacy_single_topic_format() {
+        let mut known = FactsCache::default();
         known.read(reading(7, &["cart", "pay"], false));
         assert_eq!(known.facts.unwrap().services.len(), 2);
     }

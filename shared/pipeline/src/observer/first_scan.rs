@@ -1,4 +1,4 @@
-//! Tells problems that began before Picket's first look at a cluster from later ones. Picket pages people only about later ones.
+//! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Only later ones cause pages.
 
 use super::json;
 use crate::topics;
@@ -9,22 +9,22 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// The bus keeps a value for a week, so the observer publishes the time again every day.
-const SAID_EVERY_MS: i64 = 24 * 60 * 60_000;
+const REPUBLISH_MS: i64 = 24 * 60 * 60_000;
 
-/// The time of Picket's first look at a cluster. The bus keeps it across restarts of the observer.
+/// The time of Picket's first scan at a cluster. The bus keeps it across restarts of the observer.
 #[derive(Debug, Default)]
-pub(super) struct FirstLook {
+pub(super) struct FirstScan {
     /// `None` until the observer has read the bus.
     at: Option<Timestamp>,
-    said_at: Option<Timestamp>,
-    /// For each current problem, whether it began before Picket's first look.
+    published_at: Option<Timestamp>,
+    /// For each current problem, whether it began before Picket's first scan.
     decided: BTreeMap<ServiceId, bool>,
 }
 
-impl FirstLook {
-    /// Decides for each new problem whether it began before Picket's first look. `earlier` returns the decision of an earlier observer if
+impl FirstScan {
+    /// Decides for each new problem whether it began before Picket's first scan. `earlier` returns the decision of an earlier observer if
     /// that observer left an incident open for the workload. `oldest` is the time of the oldest incident on the bus, which is used if the
-    /// bus has no time of the first look.
+    /// bus has no time of the first scan.
     pub async fn update<B: Bus>(
         &mut self,
         bus: &B,
@@ -34,20 +34,20 @@ impl FirstLook {
         oldest: Option<Timestamp>,
         now: Timestamp,
     ) -> PortResult<()> {
-        let topic = topics::first_look(cluster);
+        let topic = topics::first_scan(cluster);
         let mut is_first = false;
         let at = match self.at {
             Some(at) => at,
             None => {
-                let known = bus.latest(&topic, 0).await?.into_iter().find(|word| word.topic == topic);
-                let known = known.and_then(|word| serde_json::from_slice(&word.value).ok()).or(oldest);
+                let known = bus.latest(&topic, 0).await?.into_iter().find(|value| value.topic == topic);
+                let known = known.and_then(|value| serde_json::from_slice(&value.value).ok()).or(oldest);
                 is_first = known.is_none();
                 known.unwrap_or(now)
             }
         };
-        if self.said_at.is_none_or(|said_at| now.since_ms(said_at) >= SAID_EVERY_MS) {
+        if self.published_at.is_none_or(|published_at| now.since_ms(published_at) >= REPUBLISH_MS) {
             bus.put(&topic, json(&at)).await?;
-            self.said_at = Some(now);
+            self.published_at = Some(now);
         }
         self.at = Some(at);
         let mut decided = BTreeMap::new();
@@ -63,7 +63,7 @@ impl FirstLook {
         Ok(())
     }
 
-    /// Returns whether a problem began before Picket's first look. Returns `true` for a workload that the last update did not contain.
+    /// Returns whether a problem began before Picket's first scan. Returns `true` for a workload that the last update did not contain.
     pub fn was_there_before(&self, workload: &ServiceId) -> bool {
         self.decided.get(workload).copied().unwrap_or(true)
     }

@@ -1,4 +1,4 @@
-//! The journal outlives the report, until a backup covers it.
+//! Tests that reported claims stay in the journal until a backup covers them.
 
 use super::*;
 use picket_core::ports::{Journal as _, JournalEntry};
@@ -20,7 +20,7 @@ impl World {
         self.ledger.lock().unwrap().changes.len() as u64
     }
 
-    /// The coordinator is another one, from a backup that knows nothing of these acts.
+    /// Restores the coordinator from a backup that predates all actions.
     fn restored(&self) {
         let mut ledger = self.ledger.lock().unwrap();
         let (mut changes, epoch) = (Vec::new(), ledger.restore_epoch + 1);
@@ -47,19 +47,19 @@ impl World {
 }
 
 #[tokio::test]
-async fn an_act_stays_in_the_journal_until_a_backup_covers_it() {
+async fn retains_action_until_backup() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.state("act-1"), EntryState::Observing);
-    let kept = world.journaled().await.remove(0);
-    assert!(matches!(kept.report, Some(Report::Applied { .. })) && kept.before.content.is_null(), "{kept:?}");
+    let retained = world.journaled().await.remove(0);
+    assert!(matches!(retained.report, Some(Report::Applied { .. })) && retained.before.content.is_null(), "{retained:?}");
     let reported = world.revision();
     world.backed_up(reported - 1);
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
-        assert_eq!(world.names().await, ["act-1"], "the backup has it as claimed, without its end");
+        assert_eq!(world.names().await, ["act-1"], "the backup has the claim but not its result");
     }
     world.backed_up(reported);
     world.step(&mut actuator).await.unwrap();
@@ -67,16 +67,16 @@ async fn an_act_stays_in_the_journal_until_a_backup_covers_it() {
 }
 
 #[tokio::test]
-async fn a_new_life_keeps_what_the_old_one_kept_and_reports_none_of_it_again() {
+async fn restart_retains_entries_without_reporting_again() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    world.told();
+    world.calls();
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.told(), Vec::<String>::new());
+    assert_eq!(world.calls(), Vec::<String>::new());
     assert_eq!(world.names().await, ["act-1"]);
     world.backed_up(world.revision());
     world.step(&mut actuator).await.unwrap();
@@ -92,14 +92,14 @@ async fn the_journal_is_bounded_in_length_and_age() {
         world.step(&mut actuator).await.unwrap();
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.names().await, ["act-3", "act-4", "act-5"], "the oldest go");
+    assert_eq!(world.names().await, ["act-3", "act-4", "act-5"], "the oldest are dropped");
     world.pass_ms(DAY_MS.unsigned_abs());
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.names().await, Vec::<String>::new());
 }
 
 #[tokio::test]
-async fn after_a_restore_the_whole_journal_is_proven_fenced_and_uploaded_once() {
+async fn restore_proves_fences_and_uploads_journal_once() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
@@ -107,7 +107,7 @@ async fn after_a_restore_the_whole_journal_is_proven_fenced_and_uploaded_once() 
     world.claims(Claims::Unanswered { committed: true });
     world.permit("act-2", "pay");
     world.step(&mut actuator).await.unwrap_err();
-    world.told();
+    world.calls();
     world.claims(Claims::Confirmed);
     world.restored();
     let before = world.ledger.lock().unwrap().epochs;
@@ -119,11 +119,11 @@ async fn after_a_restore_the_whole_journal_is_proven_fenced_and_uploaded_once() 
         let uploaded: Vec<_> = ledger.uploaded.iter().map(|act| (act.claim.entry.to_string(), act.report.clone())).collect();
         (ledger.epochs, uploaded)
     };
-    assert_eq!(epochs, before + 1, "the epoch of the lost life is void");
+    assert_eq!(epochs, before + 1, "a restore invalidates the old epoch");
     let [(first, Some(Report::Applied { .. })), (second, Some(Report::NoEffect { .. }))] = &uploaded[..] else { panic!("{uploaded:?}") };
     assert_eq!([first, second], ["act-1", "act-2"]);
-    let told = world.told();
-    let order: Vec<_> = told.iter().filter_map(|what| what.split(',').next()).collect();
+    let calls = world.calls();
+    let order: Vec<_> = calls.iter().filter_map(|what| what.split(',').next()).collect();
     assert_eq!(order, ["prove", "report", "fence all 1099511627777", "fences raised"]);
     assert_eq!(world.names().await.len(), 2, "until the new ledger is backed up");
 }
