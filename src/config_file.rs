@@ -35,7 +35,7 @@ pub fn parse(path: &Path) -> anyhow::Result<Config> {
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is not YAML, or contains an unknown key.
-pub fn part<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+pub fn parse_side_file<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let text = substitute(&text_of(path)?, |name| std::env::var(name).ok());
     // The parser's message also quotes the lines around the error, which may contain secrets.
     let explained = |error: serde_saphyr::Error| anyhow::anyhow!("{}", first_line(&error.to_string()));
@@ -90,7 +90,7 @@ const MEANINGS: [(&str, &str); 2] = [
 /// Explains an error. For an unknown key, it gives the line and the most similar known key.
 fn explain(error: &str, text: &str) -> String {
     let first = first_line(error);
-    let first = MEANINGS.iter().fold(first.to_owned(), |said, (parser, meaning)| said.replace(parser, meaning));
+    let first = MEANINGS.iter().fold(first.to_owned(), |message, (parser, meaning)| message.replace(parser, meaning));
     let Some((unknown, rest)) = error.split("unknown field `").nth(1).and_then(|rest| rest.split_once('`')) else { return first };
     let here = rest.lines().next().unwrap_or_default().split('`').skip(1).step_by(2).map(ToOwned::to_owned);
     let at = line_of_unknown(&first, text, unknown).map(|n| format!("line {n}: ")).unwrap_or_default();
@@ -171,26 +171,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_key_is_named_with_its_line_and_neighbour() {
+    fn unknown_key_reports_line_and_suggestion() {
         let error = parse_text("safety:\n  policies:\n    cooldown_window_minuts: 5\n").unwrap_err().to_string();
         assert_eq!(error, "line 3: unknown key `cooldown_window_minuts`; the nearest known key is `cooldown_window_minutes`");
     }
 
     #[test]
-    fn a_key_in_the_wrong_place_is_named_on_its_own_line() {
+    fn misplaced_key_reports_line() {
         let text = "orchestration:\n  distributed_locks:\n    ttl_seconds: 60\ndiagnostics:\n  ttl_seconds: 5\n";
         let error = parse_text(text).unwrap_err().to_string();
         assert_eq!(error, "line 5: unknown key `ttl_seconds`; that key belongs elsewhere (`picket config schema`)");
     }
 
     #[test]
-    fn a_value_of_the_wrong_kind_is_named_with_its_line() {
+    fn invalid_value_reports_line() {
         let error = parse_text("detection:\n  baseline_window: \"15 parsecs\"\n").unwrap_err().to_string();
         assert!(error.contains("15 parsecs") && error.contains('2'), "{error}");
     }
 
     #[test]
-    fn a_key_or_section_that_was_left_empty_is_explained() {
+    fn explains_empty_key_or_section() {
         for (text, meaning) in [("mesh:\n  data_dir:\n", "write \"\" for an empty text"), ("mesh:\ngateway: {}\n", "remove the section")] {
             let error = parse_text(text).unwrap_err().to_string();
             assert!(error.starts_with("line ") && error.contains(meaning), "{error}");
@@ -198,13 +198,13 @@ mod tests {
     }
 
     #[test]
-    fn variables_are_replaced_and_cannot_change_the_shape() {
+    fn substitutes_and_escapes_variables() {
         let text = substitute("a: \"${X}\"\nb: \"${Y}\"", |name| (name == "X").then(|| "1\"\nc: 2".to_owned()));
         assert_eq!(text, "a: \"1\\\"\\nc: 2\"\nb: \"\"");
     }
 
     #[test]
-    fn a_key_is_found_on_its_line() {
+    fn finds_line_of_key() {
         assert_eq!(line_of("a:\n  c: 1\nb:\n  c: 2\n", "b.c"), Some(4));
         assert_eq!(line_of("{\n \"caps\": [\n  {\n   \"spaces\": 1\n", "caps.0.spaces"), Some(4));
     }

@@ -14,15 +14,15 @@ pub struct Counted<P>(pub P);
 
 impl<C: Coordinator> Coordinator for Counted<C> {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
-        let (asked, detail) = words(&command);
+        let (name, detail) = labels(&command);
         let answer = self.0.submit(request_id, command).await;
-        let heard = match &answer {
+        let result = match &answer {
             Ok(Answer::Decided { decision, .. }) => decision.as_str(),
             Ok(Answer::Refused { .. }) => "refused",
             Ok(_) => "done",
             Err(_) => "failed",
         };
-        metrics::counter!("picket_commands_total", "command" => asked, "detail" => detail, "answer" => heard).increment(1);
+        metrics::counter!("picket_commands_total", "command" => name, "detail" => detail, "answer" => result).increment(1);
         answer
     }
 
@@ -41,7 +41,7 @@ impl<C: Coordinator> Coordinator for Counted<C> {
 
 /// Returns the labels for a command: its name, and a detail that is useful to operators. Only
 /// commands of roles have labels, because the coordinator counts those of people.
-fn words(command: &Command) -> (&'static str, &'static str) {
+fn labels(command: &Command) -> (&'static str, &'static str) {
     match command {
         Command::Propose { .. } | Command::ProposeRuled { .. } => ("propose", ""),
         Command::Refresh { .. } => ("refresh", ""),
@@ -90,18 +90,18 @@ mod tests {
     use picket_core::ports::PortError;
 
     /// A pager that does not answer.
-    struct Away;
+    struct UnavailablePager;
 
-    impl Notifier for Away {
+    impl Notifier for UnavailablePager {
         async fn notify(&self, _: &str, _: &str) -> PortResult<()> {
             Err(PortError::Unavailable { what: "the pager".into(), why: "away".into() })
         }
     }
 
     /// A coordinator that refuses everything.
-    struct Stern;
+    struct RefusingCoordinator;
 
-    impl Coordinator for Stern {
+    impl Coordinator for RefusingCoordinator {
         async fn submit(&self, _: RequestId, _: Command) -> PortResult<Answer> {
             Ok(Answer::Refused { violations: Vec::new() })
         }
@@ -120,20 +120,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_and_heard_is_counted_and_passed_on() {
+    fn counts_and_forwards_calls() {
         let recorder = PrometheusBuilder::new().build_recorder();
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         metrics::with_local_recorder(&recorder, || {
             runtime.block_on(async {
                 let outcome = picket_core::outcome::Outcome::Regressed { why: "worse".into() };
                 let grade = Command::Grade { entry: "e-1".into(), observer_epoch: 1, outcome };
-                let answer = Counted(Stern).submit("r-1".into(), grade).await;
+                let answer = Counted(RefusingCoordinator).submit("r-1".into(), grade).await;
                 assert!(matches!(answer, Ok(Answer::Refused { .. })));
-                assert!(Counted(Away).notify("key", "text").await.is_err());
+                assert!(Counted(UnavailablePager).notify("key", "text").await.is_err());
             });
         });
-        let said = recorder.handle().render();
-        let has = |line: &str| assert!(said.lines().any(|l| l == line), "{line} is not in\n{said}");
+        let message = recorder.handle().render();
+        let has = |line: &str| assert!(message.lines().any(|l| l == line), "{line} is not in\n{message}");
         has("picket_commands_total{command=\"grade\",detail=\"regressed\",answer=\"refused\"} 1");
         has("picket_pages_total{result=\"failed\"} 1");
     }

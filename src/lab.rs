@@ -10,13 +10,13 @@ use std::process::Command;
 /// The commands of `picket-lab`.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum LabCommand {
-    /// Run all roles on simulated clusters.
+    /// Run a demo of the whole mesh on simulated clusters.
     #[command(disable_help_flag = true)]
     Demo(Arguments),
-    /// Measure accuracy.
+    /// Evaluate the accuracy of detection and diagnosis.
     #[command(disable_help_flag = true)]
     Eval(Arguments),
-    /// Measure speed.
+    /// Run performance benchmarks.
     #[command(disable_help_flag = true)]
     Bench(Arguments),
     /// Test the coordinator and the mesh in a deterministic simulation.
@@ -27,6 +27,7 @@ pub enum LabCommand {
 /// Any arguments. `picket-lab` checks them.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Arguments {
+    /// Arguments to pass to `picket-lab`.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGUMENTS")]
     _arguments: Vec<OsString>,
 }
@@ -57,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_help_on_a_command_of_the_lab_is_left_to_it() {
+    fn forwards_help_only_for_lab_commands() {
         let is_help = |words: &str| is_help(&words.split(' ').map(OsString::from).collect::<Vec<_>>());
         assert!(is_help("help demo") && is_help("help eval scenarios"));
         assert!(!is_help("help") && !is_help("help doctor") && !is_help("demo help"));

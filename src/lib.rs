@@ -4,7 +4,7 @@
 pub mod commands;
 pub mod config_file;
 pub mod counted;
-pub mod hands;
+pub mod cluster_executor;
 pub mod lab;
 pub mod local_mesh;
 pub mod log_limit;

@@ -16,13 +16,13 @@ const LINES_MAX: u32 = 5;
 const WINDOW: Duration = Duration::from_secs(60);
 
 /// Counts the lines from one place in the code.
-struct Lines {
+struct LineCounter {
     since: Instant,
     written: u32,
     left_out: u64,
 }
 
-impl Lines {
+impl LineCounter {
     /// Returns `None` if the next line must be left out, and otherwise how many lines were left out
     /// before it.
     fn next(&mut self, now: Instant) -> Option<u64> {
@@ -43,7 +43,7 @@ impl Lines {
 pub struct LogLimit<M> {
     inner: M,
     /// One entry for each such place, so its size is limited.
-    lines: Mutex<HashMap<Identifier, Lines>>,
+    lines: Mutex<HashMap<Identifier, LineCounter>>,
 }
 
 impl<M> LogLimit<M> {
@@ -73,7 +73,7 @@ impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for LogLimit<M> {
         }
         let now = Instant::now();
         let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        let next = lines.entry(line.callsite()).or_insert(Lines { since: now, written: 0, left_out: 0 }).next(now);
+        let next = lines.entry(line.callsite()).or_insert(LineCounter { since: now, written: 0, left_out: 0 }).next(now);
         drop(lines);
         match next {
             None => OptionalWriter::none(),
@@ -94,9 +94,9 @@ mod tests {
     use std::sync::Arc;
 
     #[derive(Clone, Default)]
-    struct Written(Arc<Mutex<Vec<u8>>>);
+    struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-    impl io::Write for Written {
+    impl io::Write for LogBuffer {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0.lock().unwrap().write(bytes)
         }
@@ -106,8 +106,8 @@ mod tests {
     }
 
     #[test]
-    fn a_library_repeats_itself_a_few_times_and_picket_is_always_heard() {
-        let written = Written::default();
+    fn limits_only_library_warnings() {
+        let written = LogBuffer::default();
         let out = written.clone();
         let subscriber = tracing_subscriber::fmt().with_writer(LogLimit::new(move || out.clone())).finish();
         tracing::subscriber::with_default(subscriber, || {
@@ -123,9 +123,9 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_later_it_is_heard_again_and_what_was_left_out_is_counted() {
+    fn resumes_after_window_and_counts_dropped_lines() {
         let began = Instant::now();
-        let mut lines = Lines { since: began, written: 0, left_out: 0 };
+        let mut lines = LineCounter { since: began, written: 0, left_out: 0 };
         let heard = (0..100).filter(|_| lines.next(began).is_some()).count();
         assert_eq!(heard, LINES_MAX as usize);
         assert_eq!(lines.next(began + WINDOW), Some(100 - u64::from(LINES_MAX)));

@@ -14,7 +14,7 @@ use picket_core::ids::AgentKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Of a busy coordinator's time, the system's allocator takes a seventh; and what it has been given back it keeps. Huge pages would keep more.
+/// The system allocator takes a seventh of a busy coordinator's CPU time and retains freed memory. Huge pages would retain even more.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -30,77 +30,78 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Role: accept telemetry, alerts and security events.
+    /// Run the gateway, which receives telemetry, alerts and security events.
     Gateway(GatewayOptions),
-    /// Role: watch one cluster and grade actions there.
+    /// Run an observer, which watches one cluster and grades the actions in it.
     Observer {
         /// Name of the cluster in mesh.clusters.
         #[arg(long)]
         cluster: String,
     },
-    /// Role: find and explain incidents, and propose actions.
+    /// Run an agent, which detects and diagnoses incidents and proposes actions.
     Agent {
-        /// Kind of the agent.
+        /// Kind of agent to run.
         #[arg(long, value_parser = ["sre", "finops", "secops"])]
         kind: String,
-        /// Read recorded telemetry and only observe.
+        /// Read replayed telemetry instead of live telemetry, and only observe.
         #[arg(long)]
         replay: bool,
     },
-    /// Role: one node of the coordinator.
+    /// Run a coordinator node.
     Coordinator {
         /// Id of the node in mesh.coordinators.
         #[arg(long)]
         id: u64,
-        /// Join an existing group (see `picket member add`) instead of founding one.
+        /// Join an existing group (see `picket member add`) instead of creating one.
         #[arg(long)]
         join: bool,
         /// Length of a day for the phase gate, in seconds. Only for the demonstration CA.
         #[arg(long, hide = true)]
         compressed_day_s: Option<f64>,
     },
-    /// Role: execute permitted actions in one cluster.
+    /// Run an actuator, which executes permitted actions in one cluster.
     Actuator {
         /// Name of the cluster in mesh.clusters.
         #[arg(long)]
         cluster: String,
     },
-    /// Role: serve the web page.
+    /// Run the web dashboard.
     Dashboard {
-        /// User in whose name the buttons act.
+        /// User whose certificate the dashboard uses for approvals and other commands.
         #[arg(long, default_value = OPERATOR)]
         person: String,
     },
-    /// Role: run the telemetry bus of a mesh on this machine.
+    /// Run the telemetry bus of a local mesh.
     #[command(hide = true)]
     Bus {
-        /// Folder of its streams.
+        /// Directory that stores the streams.
         #[arg(long)]
         data: PathBuf,
+        /// Port to listen on.
         #[arg(long)]
         port: u16,
     },
-    /// Show what is wrong in the cluster of your kubectl context, in the terminal and on a page.
+    /// Show the problems in your current kubectl cluster, in the terminal and on a dashboard.
     Up(up::UpOptions),
-    /// Check a configuration, or print its schema.
+    /// Validate a configuration file, or print its schema.
     #[command(subcommand)]
     Config(config::ConfigCommand),
-    /// Check every part that the configuration names, and say how to repair it.
+    /// Check all configured components and suggest fixes.
     Doctor(doctor::DoctorOptions),
-    /// Show and change what each agent may do.
+    /// Show and change the phase that limits what each agent may do.
     #[command(subcommand)]
     Phase(phase::PhaseCommand),
-    /// Show and take leases on namespaces and clusters.
+    /// List, acquire and release leases on namespaces and clusters.
     #[command(subcommand)]
     Lease(lease::LeaseCommand),
     /// Print the coordinator's HTTP API as OpenAPI 3.1.
     Openapi,
-    /// List and show incidents.
+    /// List, inspect, silence and adjudicate incidents.
     #[command(subcommand)]
     Incident(incident::IncidentCommand),
     #[command(flatten)]
     Act(act::ActCommand),
-    /// Make certificates and keys.
+    /// Create certificates and keys.
     #[command(subcommand)]
     Pki(pki::PkiCommand),
     /// Show and change limits, approvals, freezes and rules.
@@ -111,7 +112,7 @@ enum Command {
     Cluster(cluster::ClusterCommand),
     /// Save the coordinator's state in a file.
     Backup(backup::BackupOptions),
-    /// Restore a coordinator from a backup, or show what a restored one waits for.
+    /// Restore the coordinator from a backup, or show the progress of a restore.
     Restore(backup::RestoreOptions),
     /// List, add, replace and remove coordinator nodes.
     Member(member::MemberOptions),
@@ -136,7 +137,7 @@ enum Command {
 impl Command {
     /// Returns true for commands that print an answer and exit. The others write to pipes of child
     /// processes, such as git, and need an error when one closes.
-    const fn only_answers(&self) -> bool {
+    const fn prints_and_exits(&self) -> bool {
         match self {
             Self::Config(_)
             | Self::Doctor(_)
@@ -166,8 +167,8 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     let cli = Cli::parse();
-    if cli.command.only_answers() {
-        // `picket incident ls | head -1` ends as every other program does.
+    if cli.command.prints_and_exits() {
+        // Exit silently on a closed pipe, as in `picket incident ls | head -1`.
         sigpipe::reset();
     }
     startup::run(&cli.options, LOG_LEVEL, run(cli.command, &cli.options))

@@ -11,25 +11,25 @@ use std::time::Duration;
 
 /// Returns the models of an agent: the configured one, and the one for a second opinion. A model is
 /// left out with a warning if its provider needs a key that is not set. `variable` reads
-/// environment variables. `look_ms` is the agent's interval in real time. It is subtracted from the
+/// environment variables. `interval_ms` is the agent's interval in real time. It is subtracted from the
 /// deadline, because the agent only uses an answer at its next step.
 ///
 /// # Errors
 /// Returns an error if the file of a key or CA cannot be read, or if an address cannot be used.
-pub fn panel(config: &Config, look_ms: u64, variable: impl Fn(&str) -> Option<String>) -> anyhow::Result<Panel<HttpModel>> {
+pub fn panel(config: &Config, interval_ms: u64, variable: impl Fn(&str) -> Option<String>) -> anyhow::Result<Panel<HttpModel>> {
     let settings = &config.diagnostics.models;
     let configured = || {
         settings.prices.iter().map(|(name, p)| (name.as_str(), Price { input: p.input_usd_per_million, output: p.output_usd_per_million }))
     };
     let deadline_ms = u64::try_from(settings.deadline.ms()).unwrap_or_default();
-    let deadline = Duration::from_millis(deadline_ms.saturating_sub(look_ms).max(deadline_ms / 2));
+    let deadline = Duration::from_millis(deadline_ms.saturating_sub(interval_ms).max(deadline_ms / 2));
     let mut models = Vec::new();
-    for (key, provider, model) in asked_for(config) {
+    for (key, provider, model) in configured_models(config) {
         let server = if provider == ReasonerProvider::Anthropic { &settings.anthropic } else { &settings.openai };
         let api_key = ApiKey::read(server, provider, &variable)?;
         if api_key.is_none() && server.needs_key(provider) {
             let variable = server.key_variable(provider);
-            tracing::warn!(model, "{key}: {variable} is not set, so this model is not asked; the built-in reasoner answers without it");
+            tracing::warn!(model, "{key}: {variable} is not set, so this model is disabled; the built-in reasoner continues without it");
             continue;
         }
         let ca_pem = match server.ca_file.as_str() {
@@ -78,7 +78,7 @@ pub fn compressor(config: &Config) -> anyhow::Result<Option<Compressor>> {
 }
 
 /// Returns the configured models as (configuration key, provider, model).
-fn asked_for(config: &Config) -> Vec<(&'static str, ReasonerProvider, &str)> {
+fn configured_models(config: &Config) -> Vec<(&'static str, ReasonerProvider, &str)> {
     let diagnostics = &config.diagnostics;
     let mut found = Vec::new();
     if diagnostics.llm_provider != ReasonerProvider::Evidence {
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reference_asks_two_providers_and_without_keys_the_built_in_reasoner_alone() {
+    fn uses_only_models_with_keys() {
         drop(rustls::crypto::ring::default_provider().install_default());
         let config = reference();
         assert!(names(&panel(&config, 5000, |_| None).unwrap()).is_empty());

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 /// Real time for which the observer waits for a configured Prometheus at startup. The baselines must learn from its history first,
 /// because they ignore samples that are older than those they already have.
-const PROMETHEUS_WITHIN: Duration = Duration::from_secs(120);
+const PROMETHEUS_WAIT: Duration = Duration::from_secs(120);
 
 /// Combines all readers of a cluster.
 pub struct ObserverReader {
@@ -44,7 +44,7 @@ impl ObserverReader {
     /// # Errors
     /// Returns an error if a file cannot be read or the settings are invalid.
     pub async fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
-        let usage_from = (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_WITHIN);
+        let usage_from = (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_WAIT);
         let name = ClusterName::from(cluster.name.as_str());
         let clouds = side_files::clouds(&wiring.config, cluster)?.map(|settings| CloudReader::new(&name, &settings)).transpose()?;
         let lists = reader(cluster).await?.protecting(wiring.config.safety.protected.clone());

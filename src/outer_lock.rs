@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn the_configured_one_is_built() {
+    fn builds_configured_lock() {
         assert!(built(|_| {}).unwrap().is_none());
         let etcd = built(|c| c.orchestration.distributed_locks.provider = LockProvider::Etcd).unwrap().unwrap();
         assert!(matches!(etcd.lock, ConfiguredLock::Etcd(_)) && etcd.ttl_ms == 60_000);
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_read_is_named_at_start() {
+    fn reports_unreadable_file_at_startup() {
         let error = built(|c| {
             c.orchestration.distributed_locks.provider = LockProvider::Etcd;
             c.orchestration.distributed_locks.etcd.access.ca_file = "/nonexistent/ca.pem".into();

@@ -10,21 +10,21 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Real time between two reads of the bus.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Sends the pages about one cluster to the pager until the future is dropped. It runs beside the observer, so that a pager that is
 /// down does not delay facts.
 pub async fn send<B: Bus>(bus: B, cluster: ClusterName, pager: impl Notifier) {
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut is_failing = false;
     loop {
-        looks.tick().await;
+        ticks.tick().await;
         let sent = send_new(&bus, &cluster, &pager).await;
         if let Err(error) = &sent
             && !is_failing
         {
-            tracing::warn!(%error, "a page cannot be sent; trying again");
+            tracing::warn!(%error, "failed to send a page; retrying");
         }
         is_failing = sent.is_err();
     }
@@ -43,24 +43,24 @@ async fn send_new<B: Bus, N: Notifier>(bus: &B, cluster: &ClusterName, pager: &N
 /// has deleted.
 #[must_use]
 pub fn listen<B: Bus + 'static>(bus: B) -> ProblemsView {
-    let (tell, heard) = watch::channel(Vec::new());
+    let (sender, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
         let (mut revision, mut pages) = (0, BTreeMap::new());
-        let mut looks = tokio::time::interval(LOOK_EVERY);
-        looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        while !tell.is_closed() {
-            looks.tick().await;
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        while !sender.is_closed() {
+            ticks.tick().await;
             // Errors are ignored here, because the dashboard reports a bus that does not answer.
-            for word in bus.latest(ProblemPage::TOPIC_PREFIX, revision).await.unwrap_or_default() {
-                revision = revision.max(word.revision);
-                if let Ok(page) = serde_json::from_slice::<ProblemPage>(&word.value) {
-                    pages.insert(word.topic, problem(page));
+            for update in bus.latest(ProblemPage::TOPIC_PREFIX, revision).await.unwrap_or_default() {
+                revision = revision.max(update.revision);
+                if let Ok(page) = serde_json::from_slice::<ProblemPage>(&update.value) {
+                    pages.insert(update.topic, problem(page));
                 }
             }
-            tell.send_replace(pages.values().cloned().collect());
+            sender.send_replace(pages.values().cloned().collect());
         }
     });
-    Arc::new(move || heard.borrow().clone())
+    Arc::new(move || receiver.borrow().clone())
 }
 
 fn problem(page: ProblemPage) -> Problem {

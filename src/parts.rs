@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Real time between two queries for reports.
-const LISTEN_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for one call to the bus or the coordinator.
 const CALL_DEADLINE: Duration = Duration::from_secs(4);
 
@@ -71,25 +71,25 @@ fn instance() -> String {
 pub fn listen(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient) -> PartsView {
     let clock = wiring.clock;
     let mut roll = Roll::new(expected(&wiring.config), wall_clock());
-    let (tell, heard) = watch::channel(Vec::new());
+    let (sender, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
-        let mut looks = tokio::time::interval(LISTEN_EVERY);
-        looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        while !tell.is_closed() {
-            looks.tick().await;
-            let (words, members) =
-                tokio::join!(in_time(bus.latest(PartReport::TOPIC_PREFIX, roll.revision())), in_time(coordinator.members()));
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        while !sender.is_closed() {
+            ticks.tick().await;
+            let (reports, members) =
+                tokio::join!(with_timeout(bus.latest(PartReport::TOPIC_PREFIX, roll.revision())), with_timeout(coordinator.members()));
             let now = wall_clock();
-            roll.hear_bus(words.ok().as_deref(), now);
+            roll.hear_bus(reports.ok().as_deref(), now);
             if let Ok(members) = members {
                 roll.hear_members(&members, now);
             }
             let states = roll.states(now);
             states.iter().for_each(publish);
-            tell.send_replace(states.into_iter().map(|state| state.on_clock(|at| clock.at(at))).collect());
+            sender.send_replace(states.into_iter().map(|state| state.on_clock(|at| clock.at(at))).collect());
         }
     });
-    Arc::new(move || heard.borrow().clone())
+    Arc::new(move || receiver.borrow().clone())
 }
 
 /// Updates the metrics of a component. While its health is unknown, the last value stays.
@@ -103,10 +103,10 @@ fn publish(state: &PartState) {
     }
 }
 
-async fn in_time<T>(call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
+async fn with_timeout<T>(call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
     tokio::time::timeout(CALL_DEADLINE, call)
         .await
-        .unwrap_or_else(|_| Err(PortError::Timeout { what: "a look at the mesh's parts".into() }))
+        .unwrap_or_else(|_| Err(PortError::Timeout { what: "the component health query".into() }))
 }
 
 #[cfg(test)]
@@ -116,7 +116,7 @@ mod tests {
     use picket_core::ids::AgentKind;
 
     #[test]
-    fn the_configuration_says_who_is_missed() {
+    fn expects_configured_components() {
         let mut config = Config::default();
         config.mesh.agents = vec![AgentKind::Sre];
         config.mesh.coordinators = [(7, "c:7000".to_owned())].into();

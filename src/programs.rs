@@ -17,7 +17,7 @@ pub const PICKET: Program = Program { name: "picket", source: "." };
 pub const PICKET_LAB: Program = Program { name: "picket-lab", source: "loadtest/lab" };
 
 impl Program {
-    /// Returns the program's path. It lies beside the running program or on the PATH.
+    /// Looks for the program in the directory of the running program, then on the PATH.
     ///
     /// # Errors
     /// Returns an error that says how to get the program if it is missing.
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_program_beside_this_one_comes_before_those_on_the_path() {
+    fn prefers_own_directory_to_path() {
         let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let find = || PICKET_LAB.find_in(own.path(), other.path().as_os_str());
         let missing = find().unwrap_err().to_string();

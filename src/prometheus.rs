@@ -16,14 +16,14 @@ const QUERY_TIMEOUT_MS: u64 = 15_000;
 const LINE_CHARS: usize = 110;
 
 /// The connection to a Prometheus server.
-pub enum PrometheusOfCluster {
+pub enum PrometheusConnection {
     /// Connects to the server's URL.
     Address(HttpTransport),
     /// Connects to a Service through the API server.
     Service(Box<ApiObjects>, ServiceAddress),
 }
 
-impl PrometheusOfCluster {
+impl PrometheusConnection {
     /// Creates a connection to the server in `prometheus_url`.
     ///
     /// # Errors
@@ -41,7 +41,7 @@ impl PrometheusOfCluster {
     }
 }
 
-impl Transport for PrometheusOfCluster {
+impl Transport for PrometheusConnection {
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
         match self {
             Self::Address(transport) => transport.get(path, parameters).await,
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stanza_keeps_what_is_read_and_is_that_of_the_manual() {
+    fn remote_write_config_matches_series_and_docs() {
         let stanza = remote_write_stanza("picket:4318", "TOKEN");
         let read: serde_json::Value = serde_saphyr::from_str(&stanza).unwrap();
         let rule = &read["remote_write"][0]["write_relabel_configs"][0];
@@ -93,13 +93,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_says_which_way_to_take() {
+    async fn url_selects_transport() {
         _ = rustls::crypto::ring::default_provider().install_default();
         let way = async |url: &str| {
             let api_url = "http://127.0.0.1:1".to_owned();
-            PrometheusOfCluster::new(&Cluster { prometheus_url: url.to_owned(), api_url, ..Cluster::default() }).await
+            PrometheusConnection::new(&Cluster { prometheus_url: url.to_owned(), api_url, ..Cluster::default() }).await
         };
-        assert!(matches!(way("http://127.0.0.1:9090").await, Ok(PrometheusOfCluster::Address(_))));
+        assert!(matches!(way("http://127.0.0.1:9090").await, Ok(PrometheusConnection::Address(_))));
         let without_token = way("kubernetes://monitoring/prometheus-operated:9090").await.err().unwrap();
         assert!(without_token.to_string().contains("kubernetes://monitoring"), "{without_token}");
         assert!(way("kubernetes://monitoring").await.is_err());

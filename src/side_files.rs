@@ -28,7 +28,7 @@ pub fn gitops(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<GitOp
         }
         return Ok(None);
     }
-    let settings: GitOpsSettings = config_file::part(Path::new(file))?;
+    let settings: GitOpsSettings = config_file::parse_side_file(Path::new(file))?;
     if let Some(problem) = settings.problems().first() {
         bail!("{file}: {problem}");
     }
@@ -54,7 +54,7 @@ pub fn clouds(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<Cloud
     if file.is_empty() {
         return Ok(None);
     }
-    let settings: CloudSettings = config_file::part(Path::new(file))?;
+    let settings: CloudSettings = config_file::parse_side_file(Path::new(file))?;
     if let Err(error) = settings.validate() {
         bail!("{file}: {error}");
     }
@@ -72,7 +72,7 @@ pub fn clouds(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<Cloud
 pub fn channels(config: &Config) -> anyhow::Result<ChatOpsSettings> {
     let chatops = &config.orchestration.chatops;
     let file = chatops.channels_file.as_str();
-    let mut settings: ChatOpsSettings = if file.is_empty() { ChatOpsSettings::default() } else { config_file::part(Path::new(file))? };
+    let mut settings: ChatOpsSettings = if file.is_empty() { ChatOpsSettings::default() } else { config_file::parse_side_file(Path::new(file))? };
     if !chatops.slack_webhook.is_empty() {
         if !settings.slack.webhook.is_empty() {
             bail!("orchestration.chatops.slack_webhook: {file} names a webhook too; keep one of them");

@@ -11,10 +11,10 @@ use std::process::ExitCode;
 /// The options of every command.
 #[derive(Clone, Debug, clap::Args)]
 pub struct GlobalOptions {
-    /// Configuration file. Default: that of the newest `picket demo` or `picket up`.
+    /// Path to the configuration file. Defaults to the one from the most recent `picket demo` or `picket up`.
     #[arg(long, global = true, env = "PICKET_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Log more; twice for everything.
+    /// Increase log verbosity. Use -vv to include debug logs of libraries.
     #[arg(short, global = true, action = clap::ArgAction::Count)]
     verbose: u8,
     /// Serve Prometheus metrics of this process at http://ADDR/metrics, without authentication.
@@ -62,7 +62,7 @@ pub fn run(options: &GlobalOptions, log_level: &str, command: impl Future<Output
     })
 }
 
-/// The filter of the logs for most commands. The client of Kubernetes also logs each failed request that its caller handles.
+/// The default log filter. It silences the Kubernetes client, which logs failed requests even if the caller handles them.
 pub const LOG_LEVEL: &str = "warn,picket=info,kube_client=off";
 
 fn start_logs(verbose: u8, log_level: &str) {

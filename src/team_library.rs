@@ -8,9 +8,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Maximum time that a diagnosis waits for the store.
-pub const DIAGNOSIS: Duration = Duration::from_secs(2);
+pub const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time until the store is asked again after a failure, so that its absence does not slow down each diagnosis.
-const AGAIN_AFTER: Duration = Duration::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_secs(15);
 
 /// The team's runbooks. Only the passages that a search finds are in memory.
 pub struct StoredLibrary {
@@ -34,7 +34,7 @@ impl StoredLibrary {
         match serde_json::from_slice(&answer) {
             Ok(Answer::Passages { passages }) => Ok(passages),
             Ok(Answer::Failed { why }) => Err(why),
-            _ => Err("the dashboard is of another release".to_owned()),
+            _ => Err("the dashboard runs a different release".to_owned()),
         }
     }
 }
@@ -42,7 +42,7 @@ impl StoredLibrary {
 impl TeamLibrary for StoredLibrary {
     fn find(&self, query: &str, embedding: Option<&ShortVector>) -> Vec<FoundPassage> {
         let failed_at = || self.failed_at.lock().unwrap_or_else(PoisonError::into_inner);
-        if failed_at().is_some_and(|at| at.elapsed() < AGAIN_AFTER) {
+        if failed_at().is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return Vec::new();
         }
         let question = Question::Passages { query: query.to_owned(), embedding: embedding.cloned() };

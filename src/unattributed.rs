@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const TOPIC_PREFIX: &str = "unattributed.";
-const EVERY: Duration = Duration::from_secs(60);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(60);
 /// A sender is considered fixed if it has sent no such telemetry for this long. Some senders report only every five minutes.
 const FIXED_AFTER_MS: i64 = 15 * 60_000;
 
@@ -49,7 +49,7 @@ impl Publisher {
         lost: impl Iterator<Item = (&ClusterName, Lost)>,
         now: Timestamp,
     ) -> PortResult<()> {
-        if self.at.is_some_and(|at| at.elapsed() < EVERY) {
+        if self.at.is_some_and(|at| at.elapsed() < PUBLISH_INTERVAL) {
             return Ok(());
         }
         self.at = Some(Instant::now());
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn senders_are_listed_until_they_are_fixed_and_nodes_are_no_trouble() {
+    fn lists_unfixed_senders_except_nodes() {
         let all = || vec![lost("a", Unattributed::Nameless, 3), lost("b", Unattributed::SharedName, 9), lost("c", Unattributed::Node, 99)];
         let found = senders(all(), Timestamp(FIXED_AFTER_MS - 1));
         assert_eq!(found.iter().map(|sender| (sender.sender.as_str(), sender.signals)).collect::<Vec<_>>(), [("b", 9), ("a", 3)]);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_reads_what_agents_publish() {
+    fn dashboard_parses_published_counts() {
         let published = serde_json::to_value(senders(vec![lost("a", Unattributed::Nameless, 3)], Timestamp(0))).unwrap();
         let read: Vec<picket_dashboard_server::wire::Unattributed> = serde_json::from_value(published.clone()).unwrap();
         assert_eq!(serde_json::to_value(read).unwrap(), published);

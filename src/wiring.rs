@@ -16,12 +16,11 @@ use std::sync::Arc;
 /// Environment variable that carries a run's clock to all its processes.
 pub const CLOCK_VARIABLE: &str = "PICKET_CLOCK";
 
-/// What every role starts from.
+/// The configuration and clock from which each role builds its adapters.
 #[derive(Clone)]
 pub struct Wiring {
-    /// The configuration, checked.
+    /// The validated configuration.
     pub config: Config,
-    /// The run clock.
     pub clock: RunClock,
 }
 
@@ -29,46 +28,46 @@ impl Wiring {
     /// Reads the configuration and the clock.
     ///
     /// # Errors
-    /// When either is bad.
+    /// Returns an error if either is invalid.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
         Ok(Self { config: crate::config_file::load(path)?, clock: RunClock::from_env(CLOCK_VARIABLE)? })
     }
 
-    /// The clock as pure code takes it.
+    /// Returns the clock as a function, for code without I/O.
     #[must_use]
     pub fn now(&self) -> Arc<dyn Fn() -> Timestamp + Send + Sync> {
         let clock = self.clock;
         Arc::new(move || clock.now())
     }
 
-    /// A folder below `data_dir`, made when it is missing.
+    /// Returns a subdirectory of `data_dir`, creating it if necessary.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// Returns an error if the directory cannot be created.
     pub fn data(&self, name: &str) -> anyhow::Result<PathBuf> {
         let folder = Path::new(&self.config.mesh.data_dir).join(name);
-        std::fs::create_dir_all(&folder).with_context(|| format!("{}: cannot be made", folder.display()))?;
+        std::fs::create_dir_all(&folder).with_context(|| format!("{}: cannot be created", folder.display()))?;
         Ok(folder)
     }
 
-    /// The certificates' folder.
+    /// Returns the certificate directory.
     #[must_use]
     pub fn pki(&self) -> &Path {
         Path::new(&self.config.mesh.pki_dir)
     }
 
-    /// The coordinator, spoken to as `principal`.
+    /// Returns a coordinator client that authenticates as `principal`.
     ///
     /// # Errors
-    /// When its certificate cannot be read.
+    /// Returns an error if its certificate cannot be read.
     pub fn coordinator(&self, principal: &Principal) -> anyhow::Result<CoordinatorClient> {
         self.coordinator_at(principal, &[])
     }
 
-    /// The same at these addresses; at those of the configuration when there are none.
+    /// Same as [`Self::coordinator`], but connects to `endpoints` unless the list is empty.
     ///
     /// # Errors
-    /// As `coordinator`.
+    /// Returns an error if the certificate cannot be read.
     pub fn coordinator_at(&self, principal: &Principal, endpoints: &[String]) -> anyhow::Result<CoordinatorClient> {
         let configured = || self.config.mesh.coordinators.values().cloned().collect();
         let endpoints = if endpoints.is_empty() { configured() } else { endpoints.to_vec() };
@@ -76,19 +75,19 @@ impl Wiring {
             .with_context(|| format!("no certificate of {principal} in {} (`picket pki init` makes one)", self.pki().display()))
     }
 
-    /// The bus.
+    /// Connects to the bus.
     ///
     /// # Errors
-    /// When the server does not answer or runs its streams in another way.
+    /// Returns an error if the server does not answer or its streams have different settings.
     pub async fn bus(&self) -> anyhow::Result<JetStreamBus> {
         let url = &self.config.mesh.nats_url;
         JetStreamBus::connect(url, StreamSettings::default()).await.with_context(|| format!("the bus at {url}"))
     }
 
-    /// One of the configured clusters.
+    /// Returns the configuration of a cluster.
     ///
     /// # Errors
-    /// When there is none of that name.
+    /// Returns an error if no cluster has this name.
     pub fn cluster(&self, name: &str) -> anyhow::Result<&Cluster> {
         let clusters = &self.config.mesh.clusters;
         clusters.iter().find(|c| c.name == name).with_context(|| {
@@ -97,13 +96,11 @@ impl Wiring {
         })
     }
 
-    /// The names of all clusters.
     #[must_use]
     pub fn cluster_names(&self) -> Vec<ClusterName> {
         self.config.mesh.clusters.iter().map(|c| ClusterName::from(c.name.as_str())).collect()
     }
 
-    /// The baselines' settings.
     #[must_use]
     pub fn detection(&self) -> DetectionSettings {
         let detection = &self.config.detection;
@@ -117,7 +114,6 @@ impl Wiring {
         }
     }
 
-    /// Correlation's settings.
     #[must_use]
     pub fn correlation(&self) -> CorrelationSettings {
         let engine = &self.config.detection.correlation_engine;
@@ -129,9 +125,9 @@ impl Wiring {
     }
 }
 
-/// One write's timeout, real time.
+/// Timeout for one write, in real time.
 const WRITE_TIMEOUT_MS: u64 = 2000;
-/// For a page of a list, real time: it can have megabytes, and the server may be busy.
+/// Timeout for one page of a list, in real time. It allows for several megabytes from a busy server.
 const READ_TIMEOUT_MS: u64 = 10_000;
 
 fn api(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::Result<ApiObjects> {
@@ -143,10 +139,10 @@ fn api(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::Result<A
     Ok(ApiObjects::new(client(&access)?, timeout_ms).showing(TokenFile::open(token_file)?))
 }
 
-/// The cluster's API with read-only credentials.
+/// Creates a cluster reader with read-only credentials.
 ///
 /// # Errors
-/// When a file cannot be read.
+/// Returns an error if a file cannot be read.
 pub async fn reader(cluster: &Cluster) -> anyhow::Result<KubernetesReader> {
     let objects = read_access(cluster, READ_TIMEOUT_MS).await?;
     Ok(KubernetesReader::new(cluster.name.as_str().into(), objects).within(cluster.namespaces.clone()))
@@ -165,19 +161,19 @@ pub async fn read_access(cluster: &Cluster, timeout_ms: u64) -> anyhow::Result<A
     Ok(ApiObjects::new(access.client().await?, timeout_ms))
 }
 
-/// The cluster's API with write credentials: for the actuator alone.
+/// Creates an executor with the actuator's write credentials.
 ///
 /// # Errors
-/// When a file cannot be read.
+/// Returns an error if a file cannot be read.
 pub fn executor(cluster: &Cluster) -> anyhow::Result<KubernetesExecutor> {
     let objects = api(cluster, &cluster.write_token_file, WRITE_TIMEOUT_MS)?;
     Ok(KubernetesExecutor::new(objects).within(cluster.namespaces.clone()))
 }
 
-/// A secret's file, without surrounding white space.
+/// Reads a secret from a file and trims whitespace.
 ///
 /// # Errors
-/// When it cannot be read.
+/// Returns an error if the file cannot be read.
 pub fn secret(file: &str) -> anyhow::Result<String> {
     Ok(picket_token_file::read_text(file).with_context(|| format!("{file}: cannot be read"))?.trim().to_owned())
 }

@@ -51,7 +51,7 @@ fn write(path: &Path, token: &str) {
 }
 
 #[tokio::test]
-async fn a_renewed_token_is_shown_by_observer_and_actuator_without_a_restart() {
+async fn uses_renewed_token_without_restart() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let (api, folder) = (Api::default(), tempfile::tempdir().unwrap());
     let path = folder.path().join("token");

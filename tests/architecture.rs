@@ -136,7 +136,7 @@ fn crates_depend_only_on_what_the_architecture_allows() {
 
 /// The product must not contain code that simulates clusters or injects faults.
 #[test]
-fn the_product_links_nothing_that_only_tests_or_measures() {
+fn product_links_no_test_crates() {
     let folders = ["loadtest", "tests"].map(|name| root().join(name));
     let packages = metadata()["packages"].as_array().cloned().unwrap_or_default();
     let text = |package: &serde_json::Value, key: &str| package[key].as_str().unwrap_or_default().to_owned();
@@ -164,7 +164,7 @@ fn nothing_depends_on_the_protocol_model() {
 }
 
 #[test]
-fn pure_crates_use_nothing_impure_from_outside() {
+fn pure_crates_have_only_pure_dependencies() {
     let all = dependencies();
     for name in PURE {
         for outside in all[*name].iter().filter(|d| !d.starts_with("picket")) {
@@ -212,7 +212,7 @@ fn rust_files() -> Vec<PathBuf> {
 }
 
 #[test]
-fn files_are_short_enough_to_read_in_one_go() {
+fn files_respect_line_limit() {
     for path in rust_files() {
         let text = std::fs::read_to_string(&path).expect("UTF-8");
         let lines = text.lines().count();
@@ -222,7 +222,7 @@ fn files_are_short_enough_to_read_in_one_go() {
 }
 
 #[test]
-fn names_say_what_a_file_is_about() {
+fn no_banned_names() {
     for path in rust_files() {
         let stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         let folder = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned();

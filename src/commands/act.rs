@@ -1,6 +1,6 @@
 //! `picket approve | deny | undo | resolve | stop | resume`: a person's decisions on actions.
 
-use super::as_person;
+use super::user_client;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::coordination::{Answer, Command, Decision, LedgerEntry, Resolution, StopView};
@@ -12,17 +12,17 @@ use std::time::Duration;
 /// Number of ended entries that are searched in addition to the open ones.
 const SETTLED_MAX: usize = 50;
 /// How long `picket stop` reports progress.
-const STOPPED_WITHIN: Duration = Duration::from_secs(30);
+const STOP_PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum time for which `picket approve` waits for the action to start or end. It covers the delays of both the agent and the
 /// actuator.
-const FOLLOWED_FOR: Duration = Duration::from_secs(60);
+const ACTION_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two queries.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What a person says to the ledger.
+/// Commands that decide on actions or stop them.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ActCommand {
-    /// Approve an action.
+    /// Approve an action that is waiting for approval.
     Approve {
         /// Id of the ledger entry.
         id: String,
@@ -30,7 +30,7 @@ pub enum ActCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Refuse an action. No agent asks for it again during the incident.
+    /// Deny an action. Agents do not propose it again during the incident.
     Deny {
         /// Id of the ledger entry.
         id: String,
@@ -41,7 +41,7 @@ pub enum ActCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Undo an action.
+    /// Undo an action that was applied.
     Undo {
         /// Id of the ledger entry.
         id: String,
@@ -49,20 +49,20 @@ pub enum ActCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Decide how an action with an unknown result counts.
+    /// Resolve an action whose result is unknown.
     Resolve {
         /// Id of the ledger entry.
         id: String,
-        /// The result.
+        /// Record the action as settled or failed, or undo it.
         #[arg(long = "as", value_parser = ["settled", "failed", "undo"])]
         how: String,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Stop all changes at once.
+    /// Set STOP, which blocks all changes in all clusters.
     Stop {
-        /// Let undos continue.
+        /// Allow undos while STOP is set.
         #[arg(long)]
         keep_undos: bool,
         /// Print JSON.
@@ -82,9 +82,9 @@ pub enum ActCommand {
 /// # Errors
 /// Returns an error if the coordinator does not answer or refuses.
 pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
-    let (command, said, json) = match command {
+    let (command, message, json) = match command {
         ActCommand::Approve { id, json } => {
-            let client = as_person(wiring)?;
+            let client = user_client(wiring)?;
             let entries = client.entries(SETTLED_MAX).await?;
             let entry = entries.into_iter().find(|e| e.id.as_str() == id).with_context(|| format!("no ledger entry `{id}`"))?;
             let stop_epoch = client.status().await?.stop.epoch;
@@ -95,25 +95,25 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
         }
         ActCommand::Deny { id, why, json } => (Command::Deny { entry: id.as_str().into(), why: why.clone() }, "denied", json),
         ActCommand::Undo { id, json } => {
-            let stop_epoch = as_person(wiring)?.status().await?.stop.epoch;
-            (Command::Undo { entry: id.as_str().into(), stop_epoch }, "being taken back", json)
+            let stop_epoch = user_client(wiring)?.status().await?.stop.epoch;
+            (Command::Undo { entry: id.as_str().into(), stop_epoch }, "undo requested", json)
         }
         ActCommand::Resolve { id, how, json } => {
             let resolution = match how.as_str() {
                 "settled" => Resolution::Settled,
                 "failed" => Resolution::Failed,
-                _ => Resolution::Undo { stop_epoch: as_person(wiring)?.status().await?.stop.epoch },
+                _ => Resolution::Undo { stop_epoch: user_client(wiring)?.status().await?.stop.epoch },
             };
             (Command::Resolve { entry: id.as_str().into(), resolution }, "resolved", json)
         }
         ActCommand::Stop { keep_undos, json } => {
             let answer = super::submit(wiring, Command::Stop { keep_undos: *keep_undos }).await?;
-            return if *json { super::print_json(&answer) } else { tell_stopping(wiring, *keep_undos).await };
+            return if *json { super::print_json(&answer) } else { print_stop_progress(wiring, *keep_undos).await };
         }
         ActCommand::Resume { json } => {
-            let stop = as_person(wiring)?.status().await?.stop;
+            let stop = user_client(wiring)?.status().await?.stop;
             if stop.set && !json {
-                println!("STOP {} was pressed by {}", stop.epoch, stop.by);
+                println!("STOP {} was set by {}", stop.epoch, stop.by);
             }
             (Command::Resume { stop_epoch: stop.epoch }, "STOP is released; agents are in Observe", json)
         }
@@ -128,78 +128,78 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
     }
     match answer {
         Answer::Decided { decision: Decision::AwaitingApproval, .. } => {
-            println!("your yes is on record; a second person must say yes too");
+            println!("approval recorded; one more approval needed");
             return Ok(());
         }
-        _ => println!("{said}"),
+        _ => println!("{message}"),
     }
     if let Some(entry) = approved {
-        println!("{}", what_follows(wiring, &entry).await?);
+        println!("{}", wait_for_start(wiring, &entry).await?);
     }
     Ok(())
 }
 
 /// Waits until an approved action starts or ends, and returns a description. The agent and the actuator check the action again after
 /// the approval, and may still reject it.
-async fn what_follows(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String> {
-    let client = as_person(wiring)?;
-    let until = tokio::time::Instant::now() + FOLLOWED_FOR;
+async fn wait_for_start(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String> {
+    let client = user_client(wiring)?;
+    let until = tokio::time::Instant::now() + ACTION_START_TIMEOUT;
     while tokio::time::Instant::now() < until {
         // Ignore errors, because the approval is already recorded and the coordinator may be unavailable only briefly.
         let entries = client.entries(SETTLED_MAX).await.unwrap_or_default();
-        if let Some(said) = entries.iter().find(|entry| entry.id == *id).and_then(became) {
-            return Ok(said);
+        if let Some(message) = entries.iter().find(|entry| entry.id == *id).and_then(describe_result) {
+            return Ok(message);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Ok("it has not begun yet; `picket incident ls` shows how it goes on".to_owned())
+    Ok("the action has not started yet; follow it with `picket incident ls`".to_owned())
 }
 
 /// Describes the result of an approved action. Returns `None` while the action waits.
-fn became(entry: &LedgerEntry) -> Option<String> {
+fn describe_result(entry: &LedgerEntry) -> Option<String> {
     match entry.state {
         EntryState::AwaitingApproval | EntryState::Approved | EntryState::Queued | EntryState::Permitted => None,
-        _ => Some(entry.why_not_done().map_or_else(|| "it is being done".to_owned(), |why| format!("not done: {why}"))),
+        _ => Some(entry.why_not_done().map_or_else(|| "the action has started".to_owned(), |why| format!("not done: {why}"))),
     }
 }
 
 /// Prints the progress of STOP. It is in force at once, but writes of actions that were claimed
 /// before may still land for a while.
-async fn tell_stopping(wiring: &Wiring, keep_undos: bool) -> anyhow::Result<()> {
-    let client = as_person(wiring)?;
-    let until = tokio::time::Instant::now() + STOPPED_WITHIN;
-    let mut said = String::new();
+async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Result<()> {
+    let client = user_client(wiring)?;
+    let until = tokio::time::Instant::now() + STOP_PROGRESS_TIMEOUT;
+    let mut message = String::new();
     loop {
         let stop = client.status().await?.stop;
         if !stop.set {
             println!("STOP was released by {}", stop.released_by);
             return Ok(());
         }
-        if said.is_empty() && keep_undos && !stop.keep_undos {
-            println!("STOP was set before: undos stay withheld until its release");
+        if message.is_empty() && keep_undos && !stop.keep_undos {
+            println!("STOP was already set: undos stay blocked until it is released");
         }
-        let now = stopping(&stop);
-        if now != said {
+        let now = describe_stop(&stop);
+        if now != message {
             println!("{now}");
-            said = now;
+            message = now;
         }
         if !stop.stopping {
             return Ok(());
         }
         if tokio::time::Instant::now() > until {
-            println!("STOP holds; the dashboard goes on to show what it still waits for");
+            println!("STOP is set; the dashboard shows what is still pending");
             return Ok(());
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-fn stopping(stop: &StopView) -> String {
+fn describe_stop(stop: &StopView) -> String {
     let missing: Vec<_> = stop.fences_missing.iter().map(|cluster| cluster.as_str()).collect();
     match (stop.stopping, stop.open_claims) {
         (false, _) => "stopped".to_owned(),
         (true, 0) => format!("stopping: the fences of {} are not confirmed", missing.join(", ")),
-        (true, n) => format!("stopping: {n} claimed to their end"),
+        (true, n) => format!("stopping: waiting for {n} action{} in flight", if n == 1 { "" } else { "s" }),
     }
 }
 
@@ -208,10 +208,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stopped_is_said_last() {
+    fn reports_stop_progress() {
         let missing = StopView { set: true, stopping: true, fences_missing: vec!["east".into()], ..StopView::default() };
-        assert_eq!(stopping(&StopView { open_claims: 2, ..missing.clone() }), "stopping: 2 claimed to their end");
-        assert_eq!(stopping(&missing), "stopping: the fences of east are not confirmed");
-        assert_eq!(stopping(&StopView { set: true, ..StopView::default() }), "stopped");
+        assert_eq!(describe_stop(&StopView { open_claims: 2, ..missing.clone() }), "stopping: waiting for 2 actions in flight");
+        assert_eq!(describe_stop(&missing), "stopping: the fences of east are not confirmed");
+        assert_eq!(describe_stop(&StopView { set: true, ..StopView::default() }), "stopped");
     }
 }

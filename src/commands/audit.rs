@@ -9,10 +9,10 @@ use std::path::PathBuf;
 /// Number of records that are read at a time.
 const PAGE: usize = 1000;
 
-/// The record of what was done.
+/// Verify and export the audit log.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum AuditCommand {
-    /// Verify the hash chains. Exit status 1 if a record was changed.
+    /// Verify the hash chains of the audit logs. Exits with status 1 if a record was changed.
     Verify {
         /// Print JSON.
         #[arg(long)]
@@ -29,7 +29,7 @@ fn files(wiring: &Wiring) -> anyhow::Result<Vec<PathBuf>> {
         listing.filter_map(Result::ok).map(|f| f.path()).filter(|p| p.extension().is_some_and(|e| e == "sqlite")).collect();
     files.sort();
     if files.is_empty() {
-        bail!("{}: no audit log yet; an actuator writes it before its first act", folder.display());
+        bail!("{}: no audit log yet; an actuator writes it before its first action", folder.display());
     }
     Ok(files)
 }

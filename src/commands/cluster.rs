@@ -26,7 +26,7 @@ pub enum ClusterCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Close the breaker of a cluster after you have looked at the failed actions.
+    /// Close a cluster's circuit breaker to allow actions again. Review the failed actions first.
     Reset {
         /// Name of the cluster.
         cluster: String,
@@ -44,18 +44,18 @@ pub enum ClusterCommand {
 /// # Errors
 /// Returns an error if the coordinator does not answer or refuses.
 pub async fn run(wiring: &Wiring, command: &ClusterCommand) -> anyhow::Result<()> {
-    let (said, key, cluster, json, done) = match command {
+    let (request, key, cluster, json, done) = match command {
         ClusterCommand::Ls { json } => return list(wiring, *json).await,
         ClusterCommand::Retire { cluster, why, json } => {
-            let said = Command::RetireCluster { cluster: cluster.as_str().into(), why: why.clone() };
-            (said, "retired", cluster, json, "is retired; an actuator or observer of it that still runs would bring it back: end them")
+            let request = Command::RetireCluster { cluster: cluster.as_str().into(), why: why.clone() };
+            (request, "retired", cluster, json, "is retired; stop its actuator and observer, or they will register it again")
         }
         ClusterCommand::Reset { cluster, why, json } => {
-            let said = Command::ResetBreaker { cluster: cluster.as_str().into(), why: why.clone() };
-            (said, "reset", cluster, json, "may be acted on again")
+            let request = Command::ResetBreaker { cluster: cluster.as_str().into(), why: why.clone() };
+            (request, "reset", cluster, json, "accepts actions again")
         }
     };
-    super::submit(wiring, said).await?;
+    super::submit(wiring, request).await?;
     if *json {
         return super::print_json(&serde_json::json!({ key: cluster }));
     }
@@ -64,7 +64,7 @@ pub async fn run(wiring: &Wiring, command: &ClusterCommand) -> anyhow::Result<()
 }
 
 async fn list(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
-    let status = super::as_person(wiring)?.status().await?;
+    let status = super::user_client(wiring)?.status().await?;
     if json {
         return super::print_json(&serde_json::json!({ "facts_age_ms": status.facts_age_ms, "breakers": status.breakers }));
     }
@@ -73,6 +73,6 @@ async fn list(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
         [cluster.to_string(), format!("{:.1} s ago", *age_ms as f64 / 1000.0), breaker]
     };
     let rows: Vec<_> = status.facts_age_ms.iter().map(row).collect();
-    table::print(["CLUSTER", "WATCHED", "BREAKER"], &rows, "no observer has said anything yet");
+    table::print(["CLUSTER", "WATCHED", "BREAKER"], &rows, "no observer has reported yet");
     Ok(())
 }

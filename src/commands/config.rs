@@ -5,18 +5,18 @@ use picket_core::config::{Config, reference};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Checks a configuration, prints its schema.
+/// Validate a configuration file, or print its schema.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ConfigCommand {
-    /// List every problem of a file. Exit status 1 if there is one.
+    /// Validate a configuration file and list its problems. Exits with status 1 if there are any.
     Validate {
-        /// The configuration file.
+        /// Configuration file to validate.
         file: PathBuf,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Print the JSON schema.
+    /// Print the JSON Schema of the configuration file.
     Schema,
     /// Print a table of all keys with their defaults, in Markdown.
     Reference,

@@ -15,31 +15,31 @@ use std::path::{Path, PathBuf};
 /// The store of decisions and incidents.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum DbCommand {
-    /// Show where the store is, what it holds, and whether it works.
+    /// Show the store's location, contents and health.
     Status {
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Change the schema of the database that the configuration names. The dashboard does this by itself when it starts.
+    /// Migrate the schema of the configured database. The dashboard does this automatically at startup.
     Migrate {
-        /// Version to change to; the newest when not given. An older version loses what it does not know.
+        /// Target schema version. Defaults to the newest. A downgrade deletes data that the older schema cannot hold.
         #[arg(long, value_name = "VERSION")]
         to: Option<i64>,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Copy a store in a SQLite file to the PostgreSQL database that the configuration names, and compare each row.
+    /// Copy a SQLite store to the configured PostgreSQL database, and verify each row.
     Copy {
-        /// The SQLite file; store/picket.db in mesh.data_dir when not given.
+        /// SQLite file to copy. Defaults to store/picket.db in mesh.data_dir.
         #[arg(long, value_name = "FILE")]
         from: Option<PathBuf>,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Remove what is older than store.keep_decisions and store.keep_incidents. The dashboard does this every hour.
+    /// Delete records older than store.keep_decisions and store.keep_incidents. The dashboard does this every hour.
     Prune {
         /// Print JSON.
         #[arg(long)]
@@ -51,10 +51,10 @@ pub enum DbCommand {
 pub async fn ask(wiring: &Wiring, question: &Question) -> anyhow::Result<Answer> {
     let asked = wiring.bus().await?.ask(SUBJECT, serde_json::to_vec(question)?).await;
     let text = match asked {
-        Err(PortError::NotFound { .. }) => bail!("no dashboard runs, which owns the store: start `picket dashboard` or `picket up`"),
+        Err(PortError::NotFound { .. }) => bail!("the dashboard, which serves the store, is not running: start `picket dashboard` or `picket up`"),
         asked => asked?,
     };
-    match serde_json::from_slice(&text).context("the dashboard is of another release")? {
+    match serde_json::from_slice(&text).context("the dashboard runs a different release")? {
         Answer::Failed { why } => bail!("{why} (`picket db status` shows more)"),
         answer => Ok(answer),
     }
@@ -62,7 +62,7 @@ pub async fn ask(wiring: &Wiring, question: &Question) -> anyhow::Result<Answer>
 
 /// Returns the error for an answer of the wrong type.
 pub fn unexpected<T>() -> anyhow::Result<T> {
-    bail!("the dashboard answered another question")
+    bail!("unexpected response from the dashboard")
 }
 
 /// Runs the command.

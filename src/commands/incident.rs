@@ -16,12 +16,12 @@ use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_store::{Answer, Question};
 
-/// What was found.
+/// Inspect incidents.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum IncidentCommand {
     /// List incidents, newest first.
     Ls {
-        /// List what the store has of this time, such as `30d`. Without it, the bus is read, which keeps a week.
+        /// List stored incidents from this period, such as `30d`. By default, lists those on the bus, which keeps them for a week.
         #[arg(long, value_name = "TIME")]
         since: Option<Span>,
         /// Print JSON.
@@ -36,7 +36,7 @@ pub enum IncidentCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Silence the alerts of an incident in Alertmanager, as Picket has proposed.
+    /// Confirm a proposed Alertmanager silence for an incident's alerts.
     Silence {
         /// Id of the incident.
         id: String,
@@ -48,14 +48,14 @@ pub enum IncidentCommand {
     Adjudicate {
         /// Id of the incident.
         id: String,
-        /// The diagnosis was correct.
+        /// Mark the diagnosis as correct.
         #[arg(long, conflicts_with = "incorrect", required_unless_present = "incorrect")]
         correct: bool,
-        /// The diagnosis was wrong.
+        /// Mark the diagnosis as incorrect.
         #[arg(long)]
         incorrect: bool,
         /// The actual cause, if the diagnosis was wrong.
-        #[arg(long, value_parser = cause_of)]
+        #[arg(long, value_parser = parse_cause)]
         cause: Option<Cause>,
         /// Print JSON.
         #[arg(long)]
@@ -63,7 +63,7 @@ pub enum IncidentCommand {
     },
 }
 
-fn cause_of(text: &str) -> Result<Cause, String> {
+fn parse_cause(text: &str) -> Result<Cause, String> {
     let known = || Cause::ALL.map(Cause::as_str).join(", ");
     Cause::ALL.into_iter().find(|c| c.as_str() == text).ok_or_else(|| format!("`{text}` is not in the catalogue; there are: {}", known()))
 }
@@ -168,7 +168,7 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             if *json {
                 return super::print_json(&answer);
             }
-            println!("{id} is on record as {}", if *correct { "correct" } else { "incorrect" });
+            println!("{id} recorded as {}", if *correct { "correct" } else { "incorrect" });
             Ok(())
         }
     }

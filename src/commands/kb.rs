@@ -4,11 +4,11 @@ mod files;
 
 use super::db::{ask, unexpected};
 use super::table;
-use crate::roles::agent::{embedder, shelf};
+use crate::roles::agent::{embedder, load_retriever};
 use crate::team_library::StoredLibrary;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use files::Found;
+use files::RunbookFile;
 use picket_coordinator::tls::Identity;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
@@ -24,18 +24,18 @@ use std::time::Duration;
 /// Maximum size of a document in a question to the store. The bus accepts 1 MiB.
 const QUESTION_BYTES_MAX: usize = 1_000_000;
 
-/// Maximum time that a search by a person takes.
-const SEARCH: Duration = Duration::from_secs(20);
+/// Timeout for `picket kb search`.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runbooks and post-mortems.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum KbCommand {
-    /// Find the passages that answer a text best.
+    /// Search runbooks and post-mortems for the most relevant passages.
     Search {
-        /// The text.
+        /// Text to search for.
         #[arg(required = true)]
         text: Vec<String>,
-        /// Maximum number of passages.
+        /// Maximum number of passages to show.
         #[arg(long, default_value_t = 5)]
         top: usize,
         /// Print JSON.
@@ -48,21 +48,21 @@ pub enum KbCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Add runbooks of your team, or new versions of them.
+    /// Add or update your team's runbooks.
     Add {
-        /// Markdown files, or folders with such files.
+        /// Markdown files, or directories that contain them.
         #[arg(required = true, value_name = "PATH")]
         paths: Vec<PathBuf>,
     },
     /// Confirm the causes and actions that documents of your team support. Unconfirmed documents are only cited.
     Confirm {
-        /// Ids as `picket kb ls` shows them.
+        /// Document ids, as listed by `picket kb ls`.
         #[arg(required = true, value_name = "DOCUMENT")]
         ids: Vec<String>,
     },
-    /// Remove documents of your team.
+    /// Remove your team's documents.
     Rm {
-        /// Ids as `picket kb ls` shows them. An id that ends in `/` stands for all that begin with it.
+        /// Document ids, as listed by `picket kb ls`. An id that ends in `/` matches all ids with that prefix.
         #[arg(required = true, value_name = "DOCUMENT")]
         ids: Vec<String>,
     },
@@ -95,10 +95,10 @@ pub async fn run(wiring: impl Fn() -> anyhow::Result<Wiring>, command: &KbComman
 }
 
 async fn search(wiring: Option<Wiring>, text: &str, top: usize, json: bool) -> anyhow::Result<()> {
-    let mut retriever = tokio::task::block_in_place(shelf)?;
+    let mut retriever = tokio::task::block_in_place(load_retriever)?;
     if let Some(wiring) = wiring {
         match wiring.bus().await {
-            Ok(bus) => retriever = retriever.with_team(Arc::new(StoredLibrary::new(bus, SEARCH))),
+            Ok(bus) => retriever = retriever.with_team(Arc::new(StoredLibrary::new(bus, SEARCH_TIMEOUT))),
             Err(error) => eprintln!("only the built-in runbooks are searched: {error:#}"),
         }
     }
@@ -166,13 +166,13 @@ async fn documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
 }
 
 /// The result of adding files.
-struct Added {
+struct AddSummary {
     /// The documents that should be in the store now. Those whose new version cannot be read stay as they were.
     ids: Vec<DocumentId>,
     unreadable: usize,
 }
 
-impl Added {
+impl AddSummary {
     fn result(&self) -> anyhow::Result<()> {
         if self.unreadable > 0 {
             bail!("{} files were not added", self.unreadable);
@@ -182,7 +182,7 @@ impl Added {
 }
 
 /// Adds documents. A file that cannot be read does not stop the others.
-async fn add(wiring: &Wiring, found: Vec<Found>) -> anyhow::Result<Added> {
+async fn add(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<AddSummary> {
     if found.is_empty() {
         bail!("no Markdown files found");
     }
@@ -192,14 +192,14 @@ async fn add(wiring: &Wiring, found: Vec<Found>) -> anyhow::Result<Added> {
             Some(embedder)
         }
         Err(error) => {
-            eprintln!("searches will find these documents by their words only: {error:#}");
+            eprintln!("only keyword search will find these documents: {error:#}");
             None
         }
     };
     let (mut ids, mut added, mut to_confirm, mut unreadable) = (Vec::new(), 0, 0, 0);
     // Embedding takes a tenth of a second per passage.
     let bar = indicatif::ProgressBar::new(found.len() as u64);
-    for Found { id, path, source } in found {
+    for RunbookFile { id, path, source } in found {
         bar.inc(1);
         let text =
             match picket_token_file::read_text(&path).context("could not be read").and_then(|text| Ok(read(files::name(&path), &text)?)) {
@@ -242,7 +242,7 @@ async fn add(wiring: &Wiring, found: Vec<Found>) -> anyhow::Result<Added> {
     if to_confirm > 0 {
         println!("{to_confirm} of them can support actions after you confirm them: see `picket kb ls` and `picket kb confirm`");
     }
-    Ok(Added { ids, unreadable })
+    Ok(AddSummary { ids, unreadable })
 }
 
 fn embed(embedder: &dyn Embedder, title: &str, passages: &mut [TeamPassage]) -> anyhow::Result<()> {

@@ -1,7 +1,7 @@
 //! `picket member ls | add | promote | remove | replace | transfer`: manages the coordinator's
 //! nodes.
 
-use super::{as_person, person, request_id, table};
+use super::{user_client, person, request_id, table};
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_coordinator::membership::BEHIND_MAX;
@@ -10,58 +10,58 @@ use picket_core::membership::{MemberChange, MemberRole, MembersView};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The coordinator's own nodes: who they are, and how they come and go while it works.
+/// Manage the nodes of a running coordinator.
 #[derive(Clone, Debug, clap::Args)]
 pub struct MemberOptions {
     #[command(subcommand)]
     command: MemberCommand,
-    /// Gives up after so many seconds; a change that is under way then may still happen, and may be asked for again.
+    /// Timeout in seconds. A change that times out may still complete, and is safe to retry.
     #[arg(long, global = true, default_value_t = 60, value_name = "SECONDS")]
     timeout_s: u64,
-    /// Machine output: the nodes afterwards.
+    /// Print the resulting list of nodes as JSON.
     #[arg(long, global = true)]
     json: bool,
 }
 
 #[derive(Clone, Debug, clap::Subcommand)]
 enum MemberCommand {
-    /// Every node: its address, whether it votes, how far behind the leader it is.
+    /// List nodes with their address, role and replication lag.
     Ls,
-    /// Takes a new node in, without a vote, and waits until it has caught up. Start it first: `picket coordinator --id ID --join`.
+    /// Add a non-voting node and wait until it has caught up. Start it first with `picket coordinator --id ID --join`.
     Add {
-        /// Its id, as in its certificate (`picket pki issue`). It must never have been used: ids are not given twice.
+        /// Id of the new node, as in its certificate (see `picket pki issue`). Ids cannot be reused.
         id: u64,
-        /// HOST:PORT where the other nodes reach it.
+        /// Address at which other nodes reach the new node, as HOST:PORT.
         address: String,
     },
-    /// Gives a node that has caught up a vote. Keep the number of voters odd.
+    /// Promote a node that has caught up to a voter. Keep the number of voters odd.
     Promote {
-        /// Which.
+        /// Id of the node to promote.
         id: u64,
     },
-    /// Takes a node out, for ever: end its process afterwards. A leader hands over first.
+    /// Remove a node permanently. If it is the leader, leadership is transferred first. Stop its process afterwards.
     Remove {
-        /// Which.
+        /// Id of the node to remove.
         id: u64,
     },
-    /// Takes NEW in, waits until it has caught up, and gives it OLD's vote in one change; OLD may be dead. Start NEW first.
+    /// Replace a node. Adds NEW, waits until it has caught up, and moves OLD's vote to it in one change. Start NEW first; OLD may be down.
     Replace {
-        /// Who goes.
+        /// Id of the node to remove.
         old: u64,
-        /// Who comes; an id that was never used.
+        /// Id of the new node. Ids cannot be reused.
         new: u64,
-        /// HOST:PORT where the other nodes reach NEW.
+        /// Address at which other nodes reach the new node, as HOST:PORT.
         address: String,
     },
-    /// Lets another node lead. Nothing is refused meanwhile, only held up: callers try again by themselves.
+    /// Transfer leadership to another node. Requests are only delayed, because clients retry automatically.
     Transfer {
-        /// Which; the one that is closest behind when left out.
+        /// Id of the new leader. Defaults to the node with the least replication lag.
         to: Option<u64>,
     },
 }
 
 /// Time between two queries while a node catches up.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The connection for a change, with the deadline of the whole command.
 struct Session<'a> {
@@ -72,7 +72,7 @@ struct Session<'a> {
 impl Session<'_> {
     /// Returns a client that knows all nodes, because the leader may not be in the configuration.
     async fn client(&self) -> anyhow::Result<(CoordinatorClient, MembersView)> {
-        let first = as_person(self.wiring)?;
+        let first = user_client(self.wiring)?;
         let view = first.members().await?;
         let mut endpoints: Vec<String> = self.wiring.config.mesh.coordinators.values().cloned().collect();
         endpoints.extend(view.members.iter().map(|m| m.address.clone()));
@@ -84,26 +84,26 @@ impl Session<'_> {
         let (client, _) = self.client().await?;
         let what = change.to_string();
         let done = tokio::time::timeout_at(self.deadline, client.change_members(request_id(), change)).await;
-        done.with_context(|| format!("{what}: not done within the time given"))?.with_context(|| what)
+        done.with_context(|| format!("{what}: timed out"))?.with_context(|| what)
     }
 
     async fn caught_up(&self, id: u64) -> anyhow::Result<MembersView> {
         let (client, _) = self.client().await?;
         loop {
             let view = client.members().await?;
-            let Some(member) = view.member(id) else { bail!("node {id} is no member any more") };
+            let Some(member) = view.member(id) else { bail!("node {id} is no longer a member") };
             if member.behind.is_some_and(|behind| behind <= BEHIND_MAX) && member.answered_ms_ago.is_some() {
                 return Ok(view);
             }
             if Instant::now() >= self.deadline {
                 let why = match (member.answered_ms_ago, member.behind) {
-                    (None, _) => format!("it never answered: is it started, with --join, and reached at {}?", member.address),
+                    (None, _) => format!("it never answered: check that it was started with --join and is reachable at {}", member.address),
                     (Some(_), Some(behind)) => format!("it is {behind} entries behind"),
-                    (Some(_), None) => "how far it is, is not known".to_owned(),
+                    (Some(_), None) => "its replication lag is unknown".to_owned(),
                 };
-                bail!("node {id} is a member without a vote and has not caught up within the time given: {why}");
+                bail!("node {id} was added as a learner, but did not catch up before the timeout: {why}");
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -111,39 +111,39 @@ impl Session<'_> {
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if the coordinator does not answer or refuses, or if the time is over.
+/// Returns an error if the coordinator does not answer or refuses, or if the command times out.
 pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()> {
     let session = Session { wiring, deadline: Instant::now() + Duration::from_secs(options.timeout_s) };
-    let (view, said) = match &options.command {
+    let (view, message) = match &options.command {
         MemberCommand::Ls => (session.client().await?.1, None),
         MemberCommand::Add { id, address } => {
             session.change(MemberChange::Add { id: *id, address: address.clone() }).await?;
             (
                 session.caught_up(*id).await?,
-                Some(format!("node {id} follows the log, without a vote: `picket member promote {id}` gives it one")),
+                Some(format!("node {id} added as a learner; run `picket member promote {id}` to make it a voter")),
             )
         }
-        MemberCommand::Promote { id } => (session.change(MemberChange::Promote { id: *id }).await?, Some(format!("node {id} votes"))),
+        MemberCommand::Promote { id } => (session.change(MemberChange::Promote { id: *id }).await?, Some(format!("node {id} is now a voter"))),
         MemberCommand::Remove { id } => {
-            (session.change(MemberChange::Remove { id: *id }).await?, Some(format!("node {id} is out for ever; end its process")))
+            (session.change(MemberChange::Remove { id: *id }).await?, Some(format!("node {id} removed permanently; stop its process")))
         }
         MemberCommand::Replace { old, new, address } => {
             session.change(MemberChange::Add { id: *new, address: address.clone() }).await?;
             session.caught_up(*new).await?;
             let view = session.change(MemberChange::Replace { old: *old, new: *new }).await?;
-            (view, Some(format!("node {new} votes in the place of {old}, which is out for ever; end its process")))
+            (view, Some(format!("node {new} replaced node {old}, which is removed permanently; stop its process")))
         }
         MemberCommand::Transfer { to } => {
             let view = session.change(MemberChange::Transfer { to: *to }).await?;
-            let leader = view.leader.map_or("nobody".to_owned(), |id| format!("node {id}"));
-            (view, Some(format!("{leader} leads")))
+            let leader = view.leader.map_or("no node".to_owned(), |id| format!("node {id}"));
+            (view, Some(format!("{leader} is the leader")))
         }
     };
     if options.json {
         return super::print_json(&view);
     }
-    match said {
-        Some(said) => println!("{said}"),
+    match message {
+        Some(message) => println!("{message}"),
         None => print(&view),
     }
     Ok(())

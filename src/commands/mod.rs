@@ -42,7 +42,7 @@ pub fn person() -> Principal {
 }
 
 /// Returns a coordinator client that uses this person's certificate.
-fn as_person(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
+fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
     wiring.coordinator(&person())
 }
 
@@ -52,7 +52,7 @@ fn request_id() -> RequestId {
 
 /// Submits a command in this person's name. A refusal becomes an error with its reasons.
 async fn submit(wiring: &Wiring, command: Command) -> anyhow::Result<Answer> {
-    match as_person(wiring)?.submit(request_id(), command).await? {
+    match user_client(wiring)?.submit(request_id(), command).await? {
         Answer::Refused { violations } => Err(refusal(&violations)),
         answer => Ok(answer),
     }

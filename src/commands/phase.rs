@@ -8,7 +8,7 @@ use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::Coordinator as _;
 
-/// How much each agent may do.
+/// Show and change the phases of agents.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PhaseCommand {
     /// Show each agent's phase, its evidence, and what the next phase requires.
@@ -17,10 +17,10 @@ pub enum PhaseCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Promote an agent that has earned the next phase.
+    /// Promote an agent that meets the requirements of the next phase.
     Promote {
-        /// sre, finops or secops.
-        #[arg(value_parser = agent_of)]
+        /// Agent to promote: sre, finops or secops.
+        #[arg(value_parser = parse_agent)]
         agent: AgentKind,
         /// Print JSON.
         #[arg(long)]
@@ -28,20 +28,20 @@ pub enum PhaseCommand {
     },
     /// Discard an agent's evidence after a change of its model. It starts again in Observe.
     Restart {
-        /// sre, finops or secops.
-        #[arg(value_parser = agent_of)]
+        /// Agent whose evidence to discard: sre, finops or secops.
+        #[arg(value_parser = parse_agent)]
         agent: AgentKind,
-        /// What changed, for the audit log.
+        /// Reason for the audit log.
         #[arg(long)]
         why: String,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Put an agent back into Observe.
+    /// Demote an agent to Observe.
     Demote {
-        /// sre, finops or secops.
-        #[arg(value_parser = agent_of)]
+        /// Agent to demote: sre, finops or secops.
+        #[arg(value_parser = parse_agent)]
         agent: AgentKind,
         /// Reason for the audit log.
         #[arg(long)]
@@ -52,8 +52,8 @@ pub enum PhaseCommand {
     },
 }
 
-pub(super) fn agent_of(name: &str) -> anyhow::Result<AgentKind> {
-    AgentKind::ALL.into_iter().find(|k| k.as_str() == name).ok_or_else(|| anyhow::anyhow!("`{name}` is no agent: sre, finops or secops"))
+pub(super) fn parse_agent(name: &str) -> anyhow::Result<AgentKind> {
+    AgentKind::ALL.into_iter().find(|k| k.as_str() == name).ok_or_else(|| anyhow::anyhow!("unknown agent `{name}`; expected sre, finops or secops"))
 }
 
 /// Runs the command.
@@ -61,7 +61,7 @@ pub(super) fn agent_of(name: &str) -> anyhow::Result<AgentKind> {
 /// # Errors
 /// Returns an error if the coordinator does not answer or refuses.
 pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> {
-    let coordinator = super::as_person(wiring)?;
+    let coordinator = super::user_client(wiring)?;
     let status = coordinator.status().await?;
     let stop_epoch = status.stop.epoch;
     match command {
@@ -86,7 +86,7 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                     ]
                 })
                 .collect();
-            table::print(["AGENT", "PHASE", "EPISODES", "ACCURACY (95 %)", "VIOLATIONS", "MISSING FOR THE NEXT"], &rows, "no agents");
+            table::print(["AGENT", "PHASE", "EPISODES", "ACCURACY (95 %)", "VIOLATIONS", "REQUIRED FOR PROMOTION"], &rows, "no agents");
             for (agent, due) in status.phases.iter().filter_map(|(agent, view)| Some((agent, view.judgements_due.first()?))) {
                 let left_h = due.by.since_ms(status.now) as f64 / 3_600_000.0;
                 let all = status.phases[agent].judgements_due.len();
@@ -105,7 +105,7 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                 Some(_) => Phase::Autonomous,
             };
             let command = Command::SetPhase { agent: *agent, phase, stop_epoch, why: "promoted on the command line".into() };
-            say(wiring, command, format!("{agent} is in {phase}"), *json).await?;
+            submit_and_print(wiring, command, format!("{agent} is in {phase}"), *json).await?;
             if !json {
                 warn_of_cap(&coordinator.policy().await?, *agent, phase);
             }
@@ -116,12 +116,12 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
             if *json {
                 return super::print_json(&serde_json::json!({ "restarted": agent }));
             }
-            println!("{agent}'s evidence starts again");
+            println!("{agent}'s evidence was reset");
             Ok(())
         }
         PhaseCommand::Demote { agent, why, json } => {
             let command = Command::SetPhase { agent: *agent, phase: Phase::Observe, stop_epoch, why: why.clone() };
-            say(wiring, command, format!("{agent} is in observe"), *json).await
+            submit_and_print(wiring, command, format!("{agent} is in observe"), *json).await
         }
     }
 }
@@ -134,11 +134,11 @@ fn warn_of_cap(policy: &Policy, agent: AgentKind, phase: Phase) {
     }
 }
 
-async fn say(wiring: &Wiring, command: Command, said: String, json: bool) -> anyhow::Result<()> {
+async fn submit_and_print(wiring: &Wiring, command: Command, message: String, json: bool) -> anyhow::Result<()> {
     let answer = super::submit(wiring, command).await?;
     if json {
         return super::print_json(&answer);
     }
-    println!("{said}");
+    println!("{message}");
     Ok(())
 }

@@ -7,39 +7,39 @@ use std::path::PathBuf;
 /// Certificates and keys.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PkiCommand {
-    /// Make a CA, a certificate for each role, and the key that signs permits.
+    /// Create a CA, a certificate for each role, and the key that signs permits.
     Init {
-        /// An empty or new folder.
+        /// Output directory, which must be empty or new.
         dir: PathBuf,
-        /// Clusters: an observer and an actuator each.
+        /// Comma-separated cluster names. Each gets an observer and an actuator certificate.
         #[arg(long, value_delimiter = ',', required = true)]
         clusters: Vec<String>,
-        /// People who may approve and stop.
+        /// Comma-separated names of the users who may approve actions and set STOP.
         #[arg(long, value_delimiter = ',', default_value = "operator")]
         people: Vec<String>,
-        /// Coordinator nodes.
+        /// Number of coordinator nodes.
         #[arg(long, default_value_t = 3)]
         nodes: u64,
-        /// Names and addresses that the nodes are reached by.
+        /// Comma-separated host names and IP addresses of the coordinator nodes.
         #[arg(long, value_delimiter = ',', default_value = "localhost,127.0.0.1")]
         hosts: Vec<String>,
     },
-    /// Make certificates for further nodes, users or clusters with an existing CA.
+    /// Issue certificates for more nodes, users or clusters from an existing CA.
     Issue {
-        /// The folder that `picket pki init` made, ca.key included.
+        /// Directory created by `picket pki init`. Must contain ca.key.
         dir: PathBuf,
-        /// Owners: node:N, human:NAME, observer:CLUSTER, actuator:CLUSTER, agent:KIND, dashboard, gateway.
+        /// Identities to issue certificates for: node:N, human:NAME, observer:CLUSTER, actuator:CLUSTER, agent:KIND, dashboard, gateway.
         #[arg(required = true)]
         principals: Vec<Principal>,
-        /// Names and addresses that nodes are reached by.
+        /// Comma-separated host names and IP addresses of the coordinator nodes.
         #[arg(long, value_delimiter = ',', default_value = "localhost,127.0.0.1")]
         hosts: Vec<String>,
     },
-    /// Make the certificate with which the gateway serves TLS, or a new one in its place.
+    /// Issue or replace the gateway's TLS server certificate.
     GatewayTls {
-        /// The folder that `picket pki init` made, ca.key included.
+        /// Directory created by `picket pki init`. Must contain ca.key.
         dir: PathBuf,
-        /// Names and addresses that senders of telemetry reach the gateway by.
+        /// Comma-separated host names and IP addresses that clients use to reach the gateway.
         #[arg(long, value_delimiter = ',', default_value = "localhost,127.0.0.1")]
         hosts: Vec<String>,
     },
@@ -77,7 +77,7 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
     principals.extend([Principal::Dashboard, Principal::Gateway]);
     pki::init(dir, &principals, hosts)?;
     println!(
-        "{} certificates and the permit key are in {}; keep ca.key and permit-signing.key off every machine but the coordinator's",
+        "{} certificates and the permit key are in {}; keep ca.key and permit-signing.key only on the coordinator's machines",
         principals.len(),
         dir.display()
     );

@@ -1,7 +1,7 @@
 //! `picket policy …`: changes limits, approvals, caps, freezes and the user's own rules while the
 //! coordinator runs.
 
-use super::phase::agent_of;
+use super::phase::parse_agent;
 use super::policy_file::read;
 use super::rules;
 use crate::wiring::Wiring;
@@ -15,97 +15,98 @@ use picket_core::policy::Policy;
 use picket_core::ports::Coordinator as _;
 use std::path::PathBuf;
 
-/// Hard limits, severities that need a person, caps on phases, and times in which nothing is changed.
+/// Manage limits, approval requirements, phase caps, freezes and rules.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PolicyCommand {
-    /// The policy in force, in the form of the file that `set` takes.
+    /// Print the current policy in the format that `picket policy set` accepts.
     Show {
-        /// Machine output, which this is anyway.
+        /// Print JSON. This is also the default.
         #[arg(long)]
         json: bool,
     },
-    /// Whether a file is a policy that could be set; asks nobody.
+    /// Validate a policy or rules file without contacting the coordinator.
     Check {
-        /// YAML or JSON.
+        /// Policy file in YAML or JSON, or a .cedar file with rules.
         file: PathBuf,
-        /// Machine output: the policy as it was understood.
+        /// Print the parsed policy, or the names of the rules, as JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Puts a file in force at once, also for what was permitted before and is not claimed yet. Start from what `show` prints and leave
-    /// its `version` as it is: when somebody else has changed the policy meanwhile, nothing is overwritten.
+    /// Replace the policy with the contents of a file.
+    ///
+    /// The policy applies immediately, including to actions that are permitted but not yet claimed. Start from the output of `picket policy show` and keep its `version`: the command fails if the policy has changed since then.
     Set {
-        /// YAML or JSON.
+        /// Policy file in YAML or JSON.
         file: PathBuf,
-        /// Machine output: the policy in force afterwards.
+        /// Print the resulting policy as JSON.
         #[arg(long)]
         json: bool,
     },
-    /// From now on nothing is changed, for a while. Undos go on; repeated freezes are written into the policy (`show`, `set`).
+    /// Block changes for a period, starting now. Undos are still allowed. For recurring freezes, use `picket policy set`.
     Freeze {
-        /// How long: `90m`, `4h`, `2d`.
+        /// Duration of the freeze, such as `90m`, `4h` or `2d`.
         #[arg(long = "for", value_name = "TIME")]
         lasts: Span,
-        /// Only in this cluster.
+        /// Freeze only this cluster.
         #[arg(long)]
         cluster: Option<String>,
-        /// Only in this namespace.
+        /// Freeze only this namespace.
         #[arg(long)]
         namespace: Option<String>,
-        /// A kind of act that goes on all the same (`quarantine`); may be repeated.
+        /// Kind of action to allow during the freeze, such as `quarantine`. Can be repeated.
         #[arg(long, value_name = "KIND", value_parser = kind)]
         except: Vec<RemediationKind>,
-        /// Told to whoever is refused.
+        /// Reason to show when the freeze blocks an action.
         #[arg(long)]
         why: String,
-        /// Machine output: the policy in force afterwards.
+        /// Print the resulting policy as JSON.
         #[arg(long)]
         json: bool,
     },
-    /// The user's own rules of one agent, in Cedar: those in force, or a file put in force. They can only take away.
+    /// Show or set an agent's Cedar rules. Rules can only restrict what the limits allow.
     Rules {
-        /// `sre`, `finops` or `secops`.
-        #[arg(value_parser = agent_of)]
+        /// Agent that the rules apply to: sre, finops or secops.
+        #[arg(value_parser = parse_agent)]
         agent: AgentKind,
-        /// Puts this file in force.
+        /// Cedar file with the new rules. If omitted, the current rules are printed.
         #[arg(conflicts_with_all = ["none", "shipped"])]
         file: Option<PathBuf>,
-        /// Takes the agent's rules out of force: the limits alone bind it.
+        /// Remove the agent's rules. The limits still apply.
         #[arg(long, conflicts_with = "shipped")]
         none: bool,
-        /// Prints the rules that ship, to start from.
+        /// Print the example rules that ship with Picket.
         #[arg(long)]
         shipped: bool,
-        /// Machine output.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Which rule decides on an act.
+    /// Show which rule allows or denies an action.
     Explain {
-        /// A question or an entry of the ledger as JSON, in a file; or an entry's id.
+        /// Id of a ledger entry, or a JSON file with a ledger entry or a rule query.
         action: String,
-        /// Asks the rules of a file instead of those in force: `sre=FILE`; may be repeated.
+        /// Evaluate the rules in FILE instead of the current rules. Can be repeated.
         #[arg(long, value_name = "AGENT=FILE", value_parser = agent_file)]
         rules: Vec<(AgentKind, PathBuf)>,
-        /// Machine output.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// What rules would have said of everything that was proposed since then, beside what came of it.
+    /// Evaluate rules against past proposals, and list the decisions that would change.
     Replay {
-        /// How far back: `7d`.
+        /// How far to look back, such as `7d`.
         #[arg(long, value_name = "TIME")]
         since: Span,
-        /// Asks the rules of a file instead of those in force: `sre=FILE`; may be repeated.
+        /// Evaluate the rules in FILE instead of the current rules. Can be repeated.
         #[arg(long, value_name = "AGENT=FILE", value_parser = agent_file)]
         rules: Vec<(AgentKind, PathBuf)>,
-        /// Machine output.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Ends every freeze that was given by `freeze`, those of the past among them.
+    /// Remove all one-time freezes, including expired ones. Recurring freezes remain.
     Thaw {
-        /// Machine output: the policy in force afterwards.
+        /// Print the resulting policy as JSON.
         #[arg(long)]
         json: bool,
     },
@@ -113,12 +114,12 @@ pub enum PolicyCommand {
 
 fn agent_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
     let (name, file) = text.split_once('=').context("expected AGENT=FILE, such as sre=sre.cedar")?;
-    Ok((agent_of(name)?, file.into()))
+    Ok((parse_agent(name)?, file.into()))
 }
 
 fn kind(text: &str) -> Result<RemediationKind, String> {
     let known = || RemediationKind::ALL.map(RemediationKind::as_str).join(", ");
-    RemediationKind::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or_else(|| format!("no kind of act; there are {}", known()))
+    RemediationKind::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or_else(|| format!("unknown kind of action; expected one of: {}", known()))
 }
 
 /// Runs the command.
@@ -128,23 +129,23 @@ fn kind(text: &str) -> Result<RemediationKind, String> {
 /// refuses.
 pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &PolicyCommand) -> anyhow::Result<()> {
     match command {
-        PolicyCommand::Show { .. } => super::print_json(&super::as_person(&wiring()?)?.policy().await?),
-        PolicyCommand::Check { file, json } if rules::are_meant(file) => rules::check(file, *json),
+        PolicyCommand::Show { .. } => super::print_json(&super::user_client(&wiring()?)?.policy().await?),
+        PolicyCommand::Check { file, json } if rules::is_rules_file(file) => rules::check(file, *json),
         PolicyCommand::Rules { agent, shipped: true, .. } => {
             print!("{}", picket_rules::shipped(*agent));
             Ok(())
         }
         PolicyCommand::Rules { agent, file, none, json, .. } if *none || file.is_some() => {
             let wiring = wiring()?;
-            let policy = rules::with(super::as_person(&wiring)?.policy().await?, *agent, file.as_deref())?;
+            let policy = rules::with(super::user_client(&wiring)?.policy().await?, *agent, file.as_deref())?;
             let version = put(&wiring, policy, *json).await?;
             if !json {
-                println!("policy version {version} is in force; what {agent} had been permitted under other rules is cancelled");
+                println!("policy version {version} is in force; permits that {agent} received under the previous rules are cancelled");
             }
             Ok(())
         }
         PolicyCommand::Rules { agent, json, .. } => {
-            let in_force = super::as_person(&wiring()?)?.policy().await?.rules.remove(agent);
+            let in_force = super::user_client(&wiring()?)?.policy().await?.rules.remove(agent);
             match in_force {
                 rules if *json => super::print_json(&serde_json::json!({ "agent": agent, "rules": rules })),
                 Some(rules) => {
@@ -152,7 +153,7 @@ pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &Poli
                     Ok(())
                 }
                 None => {
-                    println!("no rules are in force for {agent}: the limits alone bind it (`--shipped` prints some to start from)");
+                    println!("no rules are in force for {agent}, so only the limits apply (`--shipped` prints example rules)");
                     Ok(())
                 }
             }
@@ -176,7 +177,7 @@ pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &Poli
         }
         PolicyCommand::Freeze { lasts, cluster, namespace, except, why, json } => {
             let wiring = wiring()?;
-            let person = super::as_person(&wiring)?;
+            let person = super::user_client(&wiring)?;
             let now = person.status().await?.now;
             let mut policy = person.policy().await?;
             let when = FreezeTime::Between { from: now, until: now.plus_ms(lasts.ms()) };
@@ -185,19 +186,19 @@ pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &Poli
             policy.freezes.push(Freeze { cluster, namespace, when, except: except.clone(), why: why.clone() });
             put(&wiring, policy, *json).await?;
             if !json {
-                println!("nothing is changed for {lasts}; `picket policy thaw` ends it sooner");
+                println!("changes are frozen for {lasts}; `picket policy thaw` ends the freeze early");
             }
             Ok(())
         }
         PolicyCommand::Thaw { json } => {
             let wiring = wiring()?;
-            let mut policy = super::as_person(&wiring)?.policy().await?;
+            let mut policy = super::user_client(&wiring)?.policy().await?;
             let before = policy.freezes.len();
             policy.freezes.retain(|freeze| !matches!(freeze.when, FreezeTime::Between { .. }));
             let ended = before - policy.freezes.len();
             put(&wiring, policy, *json).await?;
             if !json {
-                println!("ended: {ended}");
+                println!("freezes ended: {ended}");
             }
             Ok(())
         }
@@ -213,7 +214,7 @@ async fn put(wiring: &Wiring, seen: Policy, json: bool) -> anyhow::Result<u64> {
         .await
         .context("the policy was not set (`picket policy show` prints the one in force)")?;
     if json {
-        super::print_json(&super::as_person(wiring)?.policy().await?)?;
+        super::print_json(&super::user_client(wiring)?.policy().await?)?;
     }
     Ok(version)
 }

@@ -20,7 +20,7 @@ pub fn read(path: &Path) -> anyhow::Result<Policy> {
     let text = picket_token_file::read_text(path).with_context(|| format!("{name}: cannot be read"))?;
     let value: Value =
         serde_saphyr::from_str(&text).map_err(|error| anyhow::anyhow!("{name}: neither YAML nor JSON: {}", first_line(&error)))?;
-    if let Some(problem) = problem_of_places(&text) {
+    if let Some(problem) = find_selector_problem(&text) {
         bail!("{name}: {problem}");
     }
     let policy: Policy = serde_json::from_value(value.clone()).map_err(|error| {
@@ -30,7 +30,7 @@ pub fn read(path: &Path) -> anyhow::Result<Policy> {
     })?;
     if let Some(key) = unknown_key(&value, &serde_json::to_value(&policy)?) {
         let line = line_of(&text, &key).map(|line| format!("line {line}: ")).unwrap_or_default();
-        bail!("{name}: {line}`{key}` is no key of a policy; remove it or correct its name");
+        bail!("{name}: {line}`{key}` is not a policy key; remove it or correct its name");
     }
     for (agent, text) in &policy.rules {
         RuleSet::read(text, policy.version).with_context(|| format!("{name}: the rules of {agent}"))?;
@@ -50,9 +50,9 @@ fn first_line(error: &serde_saphyr::Error) -> String {
 
 type Keys = BTreeMap<String, Spanned<Value>>;
 
-/// The parts of a policy that name places, with their line numbers.
+/// The parts of a policy that select clusters and namespaces, with their line numbers.
 #[derive(Deserialize)]
-struct Placed {
+struct PolicySelectors {
     #[serde(default)]
     caps: Vec<Keys>,
     #[serde(default)]
@@ -60,36 +60,35 @@ struct Placed {
 }
 
 #[derive(Deserialize)]
-struct Timed {
+struct FreezeSchedules {
     #[serde(default)]
-    freezes: Vec<When>,
+    freezes: Vec<FreezeSchedule>,
 }
 
 #[derive(Deserialize)]
-struct When {
+struct FreezeSchedule {
     when: Keys,
 }
 
-/// Returns the first invalid place or time that `Policy` would accept or reject without an explanation. Returns `None` for text of
-/// another structure, which `read` reports.
-fn problem_of_places(text: &str) -> Option<String> {
-    let placed: Placed = serde_saphyr::from_str(text).ok()?;
+/// Returns the first invalid selector or time that `Policy` would accept, or reject without an explanation. Returns `None` if the text has another structure, which `read` reports.
+fn find_selector_problem(text: &str) -> Option<String> {
+    let placed: PolicySelectors = serde_saphyr::from_str(text).ok()?;
     let lists = [("caps", &placed.caps), ("freezes", &placed.freezes)];
     let empty = lists.into_iter().flat_map(|(list, all)| all.iter().map(move |keys| (list, keys))).find_map(|(list, keys)| {
         let is_empty = |key: &&str| keys.get(*key).is_some_and(|value| value.value.as_str().is_some_and(|text| text.trim().is_empty()));
         let key = ["cluster", "namespace"].into_iter().find(is_empty)?;
         let line = keys[key].referenced.line();
-        Some(format!("line {line}: `{key}` in `{list}` is empty, which fits no {key}: name one, or leave the key out to mean all"))
+        Some(format!("line {line}: `{key}` in `{list}` is empty, which matches no {key}: name one, or leave the key out to mean all"))
     });
     empty.or_else(|| {
-        let timed: Timed = serde_saphyr::from_str(text).ok()?;
-        timed.freezes.iter().find_map(|freeze| problem_of_time(&freeze.when))
+        let timed: FreezeSchedules = serde_saphyr::from_str(text).ok()?;
+        timed.freezes.iter().find_map(|freeze| find_schedule_problem(&freeze.when))
     })
 }
 
 const DAY_MINUTES: i64 = 24 * 60;
 
-fn problem_of_time(when: &Keys) -> Option<String> {
+fn find_schedule_problem(when: &Keys) -> Option<String> {
     let (known, takes): (&[&str], _) = match when.get("kind")?.value.as_str()? {
         "weekly" => (
             &["kind", "days", "from_minute", "minutes"],
@@ -102,7 +101,7 @@ fn problem_of_time(when: &Keys) -> Option<String> {
     let unknown: Vec<_> = when.iter().filter(|(key, _)| !known.contains(&key.as_str())).collect();
     if !unknown.is_empty() {
         let named: Vec<_> = unknown.iter().map(|(key, value)| format!("line {}: `{key}`", value.referenced.line())).collect();
-        return Some(format!("not understood: {}; {takes}", named.join(", ")));
+        return Some(format!("unknown keys: {}; {takes}", named.join(", ")));
     }
     let from = when.get("from_minute")?;
     let is_outside = from.value.as_i64().is_some_and(|minute| !(0..DAY_MINUTES).contains(&minute));
@@ -111,7 +110,7 @@ fn problem_of_time(when: &Keys) -> Option<String> {
     }
     let days = when.get("days")?;
     let is_never = days.value.as_array().is_some_and(Vec::is_empty);
-    is_never.then(|| format!("line {}: `days` names no day, so the freeze would never hold", days.referenced.line()))
+    is_never.then(|| format!("line {}: `days` names no day, so the freeze would never apply", days.referenced.line()))
 }
 
 /// Returns the first key that the policy does not have. An ignored misspelt key would be dangerous: a cap without its condition
@@ -156,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_show_prints_is_what_set_takes() {
+    fn set_accepts_output_of_show() {
         let mut value = policy();
         value["caps"] = serde_json::json!([{ "namespace": "pay", "at_most": "observe" }]);
         let policy = written(&value.to_string()).unwrap();
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_would_be_ignored_is_an_error_that_names_it() {
+    fn rejects_unknown_key() {
         for (pointer, key) in [("/caps/0", "caps.0.namespaces"), ("", "namespaces"), ("/limits", "limits.namespaces")] {
             let mut value = policy();
             value["caps"] = serde_json::json!([{ "at_most": "observe" }]);
@@ -176,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_never_be_in_force_is_refused() {
+    fn rejects_invalid_policy() {
         let mut value = policy();
         value["limits"]["max_fleet_restart_ratio"] = 0.9.into();
         assert!(format!("{:#}", written(&value.to_string()).unwrap_err()).contains("max_fleet_restart_ratio"));
@@ -190,7 +189,7 @@ caps: []
 ";
 
     #[test]
-    fn what_would_never_hold_is_refused_with_its_line() {
+    fn rejects_ineffective_freeze_or_cap_with_line() {
         let freeze = |namespace: &str, when: &str| {
             written(&format!("{HEAD}freezes:\n  - why: release night\n    namespace: {namespace}\n    when: {{ {when} }}\n"))
         };
@@ -201,8 +200,8 @@ caps: []
             ("shop", "kind: weekly, days: [friday], from_minute: 1500, minutes: 480", "line 8: `from_minute` must be 0 to 1439"),
             ("shop", "kind: weekly, days: [], from_minute: 0, minutes: 480", "line 8: `days` names no day"),
         ] {
-            let said = freeze(namespace, when).unwrap_err().to_string();
-            assert!(said.contains(named), "{said}");
+            let message = freeze(namespace, when).unwrap_err().to_string();
+            assert!(message.contains(named), "{message}");
         }
         let local =
             freeze("shop", "kind: weekly, days: [monday], timezone: Europe/Berlin, from: '22:00', minutes: 240").unwrap_err().to_string();
@@ -214,8 +213,8 @@ caps: []
     }
 
     #[test]
-    fn a_wrong_type_is_named_with_its_line() {
-        let said = written(&format!("{HEAD}freezes: 7\n")).unwrap_err().to_string();
-        assert!(said.contains("line 5"), "{said}");
+    fn reports_line_of_wrong_type() {
+        let message = written(&format!("{HEAD}freezes: 7\n")).unwrap_err().to_string();
+        assert!(message.contains("line 5"), "{message}");
     }
 }

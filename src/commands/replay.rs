@@ -20,18 +20,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Plays recorded telemetry.
+/// Replay recorded telemetry.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ReplayOptions {
-    /// OTLP requests in JSON, as the Collector's file exporter keeps them, NAB or PetShop: a file, a folder or an archive.
+    /// File, directory or archive to replay: OTLP JSON from the Collector's file exporter, or NAB or PetShop data.
     pub path: PathBuf,
-    /// How many times as fast as it was recorded. Default: 60 for files of a Collector, else 3600.
+    /// Playback speed as a multiple of real time. Defaults to 60 for OTLP files and 3600 for other data.
     #[arg(long)]
     pub speed: Option<f64>,
-    /// Ends after this many real seconds, even when there is more.
+    /// Stop after this many seconds of real time.
     #[arg(long)]
     pub seconds: Option<u64>,
-    /// Machine output.
+    /// Print JSON.
     #[arg(long)]
     pub json: bool,
 }
@@ -55,7 +55,7 @@ const BUFFER_BATCHES: u32 = 1024;
 
 /// The results of a replay.
 #[derive(Debug, Default, serde::Serialize)]
-struct Found {
+struct ReplaySummary {
     recordings: u64,
     moments: u64,
     points: u64,
@@ -105,14 +105,14 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
     let http = reqwest::Client::new();
     let end = options.seconds.map(|s| Instant::now() + Duration::from_secs(s));
     let in_time = || end.is_none_or(|end| Instant::now() < end);
-    let mut found = Found::default();
+    let mut found = ReplaySummary::default();
     let mut incidents = std::collections::BTreeMap::new();
     for recording in recordings.iter().take_while(|_| in_time()) {
         found.recordings += 1;
         let before = bar.position();
-        let heard = bar.clone();
+        let progress = bar.clone();
         let playing =
-            play(recording, &target, &http, &clock, clock.now(), move |played: Played| heard.set_position(before + played.points));
+            play(recording, &target, &http, &clock, clock.now(), move |played: Played| progress.set_position(before + played.points));
         tokio::pin!(playing);
         while in_time() {
             tokio::select! {
@@ -140,7 +140,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         return super::print_json(&found);
     }
     println!(
-        "{}: {} measurements played, {} incidents, {} diagnosed, {} acts permitted",
+        "{}: {} measurements played, {} incidents, {} diagnosed, {} actions permitted",
         found.recordings, found.points, found.incidents, found.diagnosed, found.permitted
     );
     Ok(())

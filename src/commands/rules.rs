@@ -27,13 +27,13 @@ pub fn check(file: &Path, json: bool) -> anyhow::Result<()> {
     if json {
         return super::print_json(&json!({ "rules": names }));
     }
-    println!("{}: {} rules that fit: {}", file.display(), names.len(), names.join(", "));
+    println!("{}: {} valid rules: {}", file.display(), names.len(), names.join(", "));
     Ok(())
 }
 
 /// Returns true if a file contains rules and not a policy.
 #[must_use]
-pub fn are_meant(file: &Path) -> bool {
+pub fn is_rules_file(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("cedar"))
 }
 
@@ -57,14 +57,14 @@ pub fn with(policy: Policy, agent: AgentKind, file: Option<&Path>) -> anyhow::Re
 }
 
 /// The rules to evaluate, by agent: those from files, or else those in force.
-struct Asked(BTreeMap<AgentKind, RuleSet>);
+struct AgentRules(BTreeMap<AgentKind, RuleSet>);
 
-impl Asked {
+impl AgentRules {
     async fn new(wiring: &Wiring, files: &[(AgentKind, std::path::PathBuf)]) -> anyhow::Result<Self> {
         if !files.is_empty() {
             return files.iter().map(|(agent, file)| Ok((*agent, read(file)?.1))).collect::<anyhow::Result<_>>().map(Self);
         }
-        let policy = super::as_person(wiring)?.policy().await?;
+        let policy = super::user_client(wiring)?.policy().await?;
         let sets = policy.rules.iter().map(|(agent, text)| Ok((*agent, RuleSet::read(text, policy.version)?)));
         sets.collect::<anyhow::Result<_>>().map(Self)
     }
@@ -75,11 +75,11 @@ impl Asked {
         self.0.get(&question.agent).map_or_else(free, |rules| rules.ask(question))
     }
 
-    fn word(&self, question: &RuleQuestion) -> String {
+    fn explain(&self, question: &RuleQuestion) -> String {
         if self.0.contains_key(&question.agent) {
             self.ask(question).why()
         } else {
-            format!("there are no rules for {}: the limits alone decide", question.agent)
+            format!("there are no rules for {}: only the limits apply", question.agent)
         }
     }
 }
@@ -91,26 +91,26 @@ impl Asked {
 /// Returns an error if there is no question in it, or if the rules cannot be read.
 pub async fn explain(wiring: &Wiring, question: &str, files: &[(AgentKind, std::path::PathBuf)], json: bool) -> anyhow::Result<()> {
     let question = match picket_token_file::read_text(question) {
-        Ok(text) => question_in(&text).with_context(|| format!("{question}: neither a question nor an entry of the ledger"))?,
+        Ok(text) => question_in(&text).with_context(|| format!("{question}: neither a rule query nor a ledger entry"))?,
         Err(_) => {
-            let entries = super::as_person(wiring)?.entries(ENTRIES_MAX).await?;
+            let entries = super::user_client(wiring)?.entries(ENTRIES_MAX).await?;
             let entry = entries.into_iter().find(|entry| entry.id.as_str() == question);
-            let entry = entry.with_context(|| format!("`{question}` is no file, and no entry that the coordinator remembers"))?;
-            *entry.asked.with_context(|| format!("{question} is an undo: rules are not asked about those"))?
+            let entry = entry.with_context(|| format!("`{question}` is neither a file nor a known ledger entry"))?;
+            *entry.asked.with_context(|| format!("{question} is an undo, and rules do not apply to undos"))?
         }
     };
-    let asked = Asked::new(wiring, files).await?;
+    let asked = AgentRules::new(wiring, files).await?;
     if json {
         return super::print_json(&json!({ "question": question, "answer": asked.ask(&question) }));
     }
-    println!("{} on {} by {}: {}", question.kind, question.service, question.agent, asked.word(&question));
+    println!("{} on {} by {}: {}", question.kind, question.service, question.agent, asked.explain(&question));
     Ok(())
 }
 
 fn question_in(text: &str) -> anyhow::Result<RuleQuestion> {
     match serde_json::from_str::<LedgerEntry>(text) {
         Ok(LedgerEntry { asked: Some(question), .. }) => Ok(*question),
-        Ok(_) => bail!("it is an undo: rules are not asked about those"),
+        Ok(_) => bail!("the entry is an undo, and rules do not apply to undos"),
         Err(_) => Ok(serde_json::from_str(text)?),
     }
 }
@@ -120,8 +120,8 @@ fn question_in(text: &str) -> anyhow::Result<RuleQuestion> {
 /// # Errors
 /// Returns an error if the coordinator does not answer, or if the rules cannot be read.
 pub async fn replay(wiring: &Wiring, since_ms: i64, files: &[(AgentKind, std::path::PathBuf)], json: bool) -> anyhow::Result<()> {
-    let asked = Asked::new(wiring, files).await?;
-    let person = super::as_person(wiring)?;
+    let asked = AgentRules::new(wiring, files).await?;
+    let person = super::user_client(wiring)?;
     let since = person.status().await?.now.plus_ms(-since_ms);
     let replayed = replayed(&person.entries(ENTRIES_MAX).await?, since, &asked);
     if json {
@@ -135,7 +135,7 @@ pub async fn replay(wiring: &Wiring, since_ms: i64, files: &[(AgentKind, std::pa
         .map(|c| [c.entry.clone(), c.agent.to_string(), c.act.clone(), format!("{:?}", c.then), c.now.why()])
         .collect();
     println!("{} proposals; refused by rules then {}, now {}", replayed.asked, replayed.refused_then, replayed.refused_now);
-    table::print(["ENTRY", "AGENT", "ACT", "CAME TO", "NOW"], &rows, "nothing would change");
+    table::print(["ENTRY", "AGENT", "ACTION", "STATE", "NOW"], &rows, "nothing would change");
     Ok(())
 }
 
@@ -151,16 +151,16 @@ struct Change {
 }
 
 #[derive(Default)]
-struct Replayed {
+struct ReplaySummary {
     asked: usize,
     refused_then: usize,
     refused_now: usize,
     changes: Vec<Change>,
 }
 
-fn replayed(entries: &[LedgerEntry], since: Timestamp, asked: &Asked) -> Replayed {
+fn replayed(entries: &[LedgerEntry], since: Timestamp, asked: &AgentRules) -> ReplaySummary {
     use picket_core::limits::LimitRule;
-    let mut replayed = Replayed::default();
+    let mut replayed = ReplaySummary::default();
     for entry in entries {
         let Some(question) = entry.asked.as_ref().filter(|question| question.at >= since) else { continue };
         let now = asked.ask(question);

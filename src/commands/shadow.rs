@@ -18,8 +18,8 @@ pub enum ShadowCommand {
         /// How far to look back, such as `14d`.
         #[arg(long, default_value = "14d", value_name = "TIME")]
         since: Span,
-        /// Only this agent.
-        #[arg(long, value_parser = agent_of)]
+        /// Report only on this agent: sre, finops or secops.
+        #[arg(long, value_parser = parse_agent)]
         agent: Option<AgentKind>,
         /// Print JSON, with the evidence of each diagnosis.
         #[arg(long, conflicts_with = "csv")]
@@ -30,7 +30,7 @@ pub enum ShadowCommand {
     },
 }
 
-fn agent_of(text: &str) -> Result<AgentKind, String> {
+fn parse_agent(text: &str) -> Result<AgentKind, String> {
     let known = || AgentKind::ALL.map(AgentKind::as_str).join(", ");
     AgentKind::ALL
         .into_iter()
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_agent_is_not_called_wrong_where_nothing_is_known() {
+    fn unknown_results_do_not_count_as_wrong() {
         let says = |acts, same, other| sentence(&AgentSummary { acts, same, other, not_known: acts - same - other });
         assert_eq!(says(1, 0, 0), "would have acted once; whether it was right is not known");
         assert_eq!(says(3, 2, 1), "would have acted 3 times; people did the same 2 times and something else once");

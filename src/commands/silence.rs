@@ -12,8 +12,8 @@ use picket_core::ports::{Bus as _, TopicValue};
 use std::time::Duration;
 
 /// Allows for retries, which take some seconds if the Alertmanager does not answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(45);
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(45);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prints the alerts of the proposal and silences them.
 ///
@@ -22,9 +22,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<()> {
     let bus = wiring.bus().await?;
     let topic = format!("{}{incident}", Proposal::TOPIC_PREFIX);
-    let seen = word(&bus, &topic, 0).await?;
+    let seen = latest_value(&bus, &topic, 0).await?;
     let seen =
-        seen.with_context(|| format!("no silence is proposed for `{incident}` (docs/alerts.md says how Picket comes to propose them)"))?;
+        seen.with_context(|| format!("no silence is proposed for `{incident}` (see docs/alerts.md)"))?;
     let proposal: Proposal = serde_json::from_slice(&seen.value)?;
     if !json {
         let rows: Vec<_> = proposal.listed().into_iter().map(|alert| [alert]).collect();
@@ -36,15 +36,15 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
     let mut request = SilenceRequest { incident: proposal.incident, digest, by: person.to_string(), at, signature: String::new() };
     request.signature = Identity::read(wiring.pki(), &person)?.sign(&request.statement())?;
     bus.put(&format!("{}{incident}", SilenceRequest::TOPIC_PREFIX), serde_json::to_vec(&request)?).await?;
-    let answer = tokio::time::timeout(ANSWER_WITHIN, async {
+    let answer = tokio::time::timeout(RESPONSE_TIMEOUT, async {
         loop {
-            if let Some(answer) = word(&bus, &topic, seen.revision).await? {
+            if let Some(answer) = latest_value(&bus, &topic, seen.revision).await? {
                 return anyhow::Ok(answer);
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     });
-    let answer = answer.await.context("no answer: does `picket dashboard` run, which calls the Alertmanager?")??;
+    let answer = answer.await.context("no answer: check that `picket dashboard`, which calls the Alertmanager, is running")??;
     let proposal: Proposal = serde_json::from_slice(&answer.value)?;
     if let Some(why) = &proposal.failed {
         bail!("the alerts are not silenced: {why}");
@@ -57,6 +57,6 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
 }
 
 /// Returns the latest value of a topic if its revision is newer than `since`.
-async fn word(bus: &JetStreamBus, topic: &str, since: u64) -> anyhow::Result<Option<TopicValue>> {
+async fn latest_value(bus: &JetStreamBus, topic: &str, since: u64) -> anyhow::Result<Option<TopicValue>> {
     Ok(bus.latest(topic, since).await?.into_iter().find(|value| value.topic == topic))
 }

@@ -12,12 +12,12 @@ use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The person of a mesh on this machine. Commands use this person's certificate unless `PICKET_AS` names another.
+/// The default user of a local mesh. Commands use this user's certificate unless `PICKET_AS` is set.
 pub const OPERATOR: &str = "operator";
 /// How long a coordinator may take to elect a leader.
-const LEADER_WITHIN: Duration = Duration::from_secs(60);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Where the runs of demos lie, and the link to the mesh that was started last.
+/// Returns the directory that holds demo runs and the link to the most recently started mesh.
 #[must_use]
 pub fn runs() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
@@ -25,43 +25,43 @@ pub fn runs() -> PathBuf {
     cache.unwrap_or_else(std::env::temp_dir).join("picket").join("demo")
 }
 
-/// The configuration of the mesh that was started last, for commands that are given none.
+/// Returns the default configuration file, which belongs to the most recently started mesh.
 #[must_use]
 pub fn current() -> PathBuf {
     runs().join("current").join("picket.yaml")
 }
 
-/// From now on `picket` without `--config` means the mesh in this folder.
+/// Makes the mesh in `folder` the default for commands without `--config`.
 ///
 /// # Errors
-/// When the link cannot be made.
+/// Returns an error if the link cannot be created.
 pub fn make_current(folder: &Path) -> anyhow::Result<()> {
     let link = runs().join("current");
     std::fs::create_dir_all(runs())?;
     if link.is_symlink() {
         std::fs::remove_file(&link)?;
     }
-    symlink(folder, &link).with_context(|| format!("{}: cannot be made", link.display()))
+    symlink(folder, &link).with_context(|| format!("{}: cannot be created", link.display()))
 }
 
-/// Free ports of this machine. Each is held until all are drawn, so that none is drawn twice.
+/// Allocates free local ports. Each stays bound until this value is dropped, so no port is returned twice.
 #[derive(Default)]
 pub struct Ports(Vec<TcpListener>);
 
 impl Ports {
-    /// An address with a free port.
+    /// Returns an address with a free port.
     ///
     /// # Errors
-    /// When there is none.
+    /// Returns an error if no port is free.
     pub fn address(&mut self) -> anyhow::Result<String> {
         self.hold(listen_anywhere()?)
     }
 
-    /// This address while it is free, else another one.
+    /// Returns `wanted` if it is free, and another address otherwise.
     ///
     /// # Errors
-    /// When no port is free.
-    pub fn address_like(&mut self, wanted: &str) -> anyhow::Result<String> {
+    /// Returns an error if no port is free.
+    pub fn preferred_address(&mut self, wanted: &str) -> anyhow::Result<String> {
         match TcpListener::bind(wanted) {
             Ok(listener) => self.hold(listener),
             Err(_) => self.address(),
@@ -75,10 +75,10 @@ impl Ports {
     }
 }
 
-/// Linux takes the ports of outgoing connections from 32768 on: one below stays free until its part is started.
+/// Binds a free port, preferably below 32768. Linux uses higher ports for outgoing connections, which could take the port before its component starts.
 ///
 /// # Errors
-/// When no port is free.
+/// Returns an error if no port is free.
 pub fn listen_anywhere() -> anyhow::Result<TcpListener> {
     let below = (0..100).find_map(|_| TcpListener::bind(("127.0.0.1", rand::random_range(10_000_u16..32_768))).ok());
     below.map_or_else(|| TcpListener::bind("127.0.0.1:0").context("no free port on 127.0.0.1"), Ok)
@@ -87,7 +87,7 @@ pub fn listen_anywhere() -> anyhow::Result<TcpListener> {
 /// Writes a file that only its owner may read.
 ///
 /// # Errors
-/// When it cannot be written.
+/// Returns an error if the file cannot be written.
 pub fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
     use std::io::Write as _;
     let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
@@ -95,23 +95,23 @@ pub fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A token that cannot be guessed.
+/// Generates a random secret token.
 #[must_use]
 pub fn token() -> String {
     hex::encode(rand::random::<[u8; 24]>())
 }
 
-/// Waits until the coordinator can decide.
+/// Waits until the coordinator has a leader.
 ///
 /// # Errors
-/// When it has no leader in time.
+/// Returns an error if no leader is elected before the timeout.
 pub async fn wait_for_leader(operator: &CoordinatorClient) -> anyhow::Result<()> {
-    let until = tokio::time::Instant::now() + LEADER_WITHIN;
+    let until = tokio::time::Instant::now() + ELECTION_TIMEOUT;
     loop {
         match operator.status().await {
             Ok(status) if status.leader.is_some() => return Ok(()),
             other if tokio::time::Instant::now() > until => {
-                anyhow::bail!("the coordinator has no leader after {} s ({other:?}); its logs say why", LEADER_WITHIN.as_secs())
+                anyhow::bail!("the coordinator has no leader after {} s ({other:?}); see its logs", ELECTION_TIMEOUT.as_secs())
             }
             _ => tokio::time::sleep(Duration::from_millis(100)).await,
         }

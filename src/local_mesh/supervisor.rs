@@ -1,4 +1,4 @@
-//! Starts the roles as child processes, restarts what dies, stops all.
+//! Starts, restarts and stops the roles as child processes.
 
 use crate::roles::SUPERVISED_VARIABLE;
 use anyhow::{Context as _, bail};
@@ -9,12 +9,12 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 use tokio::process::{Child, Command};
 
-/// A part that dies this often is not restarted any more: something is wrong with it.
+/// Maximum number of restarts per process.
 const RESTARTS_MAX: u32 = 20;
-/// How long a part may take to end by itself.
-const END_WITHIN: Duration = Duration::from_secs(5);
+/// Time that a process has to exit before it is killed.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-struct Part {
+struct Process {
     name: String,
     program: PathBuf,
     args: Vec<String>,
@@ -22,21 +22,21 @@ struct Part {
     restarts: u32,
 }
 
-/// The process tree.
+/// Owns the child processes of a local mesh.
 pub struct Supervisor {
     folder: PathBuf,
     clock: (&'static str, String),
     /// The program that runs the roles.
     program: PathBuf,
     bus: Option<NatsChild>,
-    parts: Vec<Part>,
+    parts: Vec<Process>,
 }
 
 impl Supervisor {
-    /// An empty tree of the mesh in this folder, which has `picket.yaml` and the folders `data`, `logs` and `pids`.
+    /// Creates a supervisor. `folder` must contain `picket.yaml` and the directories `data`, `logs` and `pids`.
     ///
     /// # Errors
-    /// When this binary cannot be found.
+    /// Returns an error if this binary cannot be found.
     pub fn new(folder: &Path, clock: (&'static str, String)) -> anyhow::Result<Self> {
         Ok(Self::with_program(std::env::current_exe()?, folder, clock))
     }
@@ -54,11 +54,11 @@ impl Supervisor {
     /// Starts the bus on the port of its URL.
     ///
     /// # Errors
-    /// When nats-server is not installed or does not come up.
+    /// Returns an error if nats-server is not installed or does not come up.
     pub fn start_bus(&mut self, url: &str) -> anyhow::Result<()> {
         let port = url.rsplit(':').next().and_then(|p| p.parse().ok()).with_context(|| format!("mesh.nats_url: `{url}` has no port"))?;
         let bus = server::spawn(&self.folder.join("data").join("nats"), port)?;
-        self.note_pid("nats-server", bus.pid())?;
+        self.write_pid_file("nats-server", bus.pid())?;
         self.bus = Some(bus);
         Ok(())
     }
@@ -66,19 +66,19 @@ impl Supervisor {
     /// Starts a role.
     ///
     /// # Errors
-    /// When it cannot be spawned.
+    /// Returns an error if the process cannot be spawned.
     pub fn start(&mut self, name: &str, args: &[&str]) -> anyhow::Result<()> {
         self.start_program(self.program.clone(), name, args)
     }
 
-    /// Starts a part that another program runs. It gets the same options as a role.
+    /// Starts a component with another program, which gets the same options as a role.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
     pub fn start_program(&mut self, program: PathBuf, name: &str, args: &[&str]) -> anyhow::Result<()> {
         let args: Vec<String> = args.iter().map(ToString::to_string).collect();
         let child = self.spawn(&program, name, &args)?;
-        self.parts.push(Part { name: name.to_owned(), program, args, child, restarts: 0 });
+        self.parts.push(Process { name: name.to_owned(), program, args, child, restarts: 0 });
         Ok(())
     }
 
@@ -92,7 +92,7 @@ impl Supervisor {
             .arg(self.folder.join("picket.yaml"))
             .env(self.clock.0, &self.clock.1)
             .env(SUPERVISED_VARIABLE, "1")
-            // One address serves one process.
+            // The children cannot share this process's metrics address.
             .env_remove("PICKET_METRICS_LISTEN")
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
@@ -100,28 +100,28 @@ impl Supervisor {
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("{name} cannot be started"))?;
-        self.note_pid(name, child.id().unwrap_or_default())?;
+        self.write_pid_file(name, child.id().unwrap_or_default())?;
         Ok(child)
     }
 
-    /// For whoever wants to kill a part: tests, mostly.
-    fn note_pid(&self, name: &str, pid: u32) -> anyhow::Result<()> {
+    /// Tests use the PID files to kill components.
+    fn write_pid_file(&self, name: &str, pid: u32) -> anyhow::Result<()> {
         let path = self.folder.join("pids").join(name);
         std::fs::write(&path, pid.to_string()).with_context(|| format!("{}: cannot be written", path.display()))
     }
 
-    /// Restarts every part that has ended.
+    /// Restarts every process that has exited.
     ///
     /// # Errors
-    /// When a part ends again and again.
-    pub fn restart_what_died(&mut self) -> anyhow::Result<()> {
+    /// Returns an error if a process exceeds the restart limit.
+    pub fn restart_exited(&mut self) -> anyhow::Result<()> {
         if let Some(bus) = &mut self.bus
             && bus.has_ended()
         {
             let port = bus.port();
-            tracing::warn!("nats-server ended; starting it again");
+            tracing::warn!("nats-server exited; restarting it");
             let bus = server::spawn(&self.folder.join("data").join("nats"), port)?;
-            self.note_pid("nats-server", bus.pid())?;
+            self.write_pid_file("nats-server", bus.pid())?;
             self.bus = Some(bus);
         }
         for index in 0..self.parts.len() {
@@ -130,20 +130,20 @@ impl Supervisor {
             part.restarts += 1;
             let (name, program, args, restarts) = (part.name.clone(), part.program.clone(), part.args.clone(), part.restarts);
             if restarts > RESTARTS_MAX {
-                bail!("{name} ended {restarts} times, last with {status}; {} says why", self.log_file(&name).display());
+                bail!("{name} exited {restarts} times, last with {status}; see {}", self.log_file(&name).display());
             }
-            tracing::warn!(name, %status, "a part ended; starting it again");
+            tracing::warn!(name, %status, "component exited; restarting it");
             self.parts[index].child = self.spawn(&program, &name, &args)?;
         }
         Ok(())
     }
 
-    /// Ends every part: closes their standard input, waits, then kills.
+    /// Closes the standard input of every process, and kills those that do not exit in time.
     pub async fn stop(mut self) {
         for part in self.parts.iter_mut().rev() {
             drop(part.child.stdin.take());
         }
-        let until = tokio::time::Instant::now() + END_WITHIN;
+        let until = tokio::time::Instant::now() + SHUTDOWN_TIMEOUT;
         for part in self.parts.iter_mut().rev() {
             if tokio::time::timeout_at(until, part.child.wait()).await.is_err() {
                 _ = part.child.kill().await;
@@ -156,10 +156,10 @@ impl Supervisor {
 }
 
 impl Drop for Supervisor {
-    /// Lets the parts end by themselves: a killed one could leave a process of its own running.
+    /// Waits for the processes to exit, because killing one could orphan its children.
     fn drop(&mut self) {
         self.parts.iter_mut().for_each(|part| drop(part.child.stdin.take()));
-        let until = Instant::now() + END_WITHIN;
+        let until = Instant::now() + SHUTDOWN_TIMEOUT;
         while Instant::now() < until && self.parts.iter_mut().any(|part| matches!(part.child.try_wait(), Ok(None))) {
             std::thread::sleep(Duration::from_millis(20));
         }

@@ -3,7 +3,7 @@
 
 use super::write_access::WithWriteAccess;
 use crate::counted::Counted;
-use crate::hands::Hands;
+use crate::cluster_executor::ClusterExecutor;
 use crate::outer_lock;
 use crate::parts;
 use crate::wiring::{Wiring, executor};
@@ -26,7 +26,7 @@ const WATCH_MS: u64 = 500;
 const STEP_MS: u64 = 20;
 
 /// Real time between two checks of the GitOps controllers that deliver the branches.
-const LOOK_EVERY: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_secs(20);
 /// Maximum number of actions in the journal, which a restore needs. This is some megabytes on disk,
 /// and weeks of actions in one cluster.
 const JOURNAL_ENTRIES_MAX: usize = 4096;
@@ -38,7 +38,7 @@ pub fn audit_file(cluster: &str) -> String {
 }
 
 /// The ports of a cluster's actuator.
-pub type Ports = ActuatorPorts<Counted<CoordinatorClient>, Hands, SqliteAuditLog, FileJournal>;
+pub type Ports = ActuatorPorts<Counted<CoordinatorClient>, ClusterExecutor, SqliteAuditLog, FileJournal>;
 
 /// Runs the actuator until it should exit.
 ///
@@ -68,14 +68,14 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
         journal_age_ms: timing.journal_age.ms(),
         journal_entries_max: JOURNAL_ENTRIES_MAX,
     };
-    let hands = Hands::new(wiring, known)?;
+    let cluster_executor = ClusterExecutor::new(wiring, known)?;
     let clock = wiring.now();
-    if let Some(deliveries) = hands.deliveries() {
+    if let Some(deliveries) = cluster_executor.deliveries() {
         tokio::spawn(follow(deliveries, clock.clone()));
     }
     let ports = wrap(ActuatorPorts {
         coordinator: Counted(wiring.coordinator(&Principal::Actuator(cluster.into()))?),
-        executor: hands,
+        executor: cluster_executor,
         audit: SqliteAuditLog::open(wiring.data("audit")?.join(audit_file(cluster))).await?,
         journal: FileJournal::open(wiring.data(&format!("actuator-{cluster}"))?)?,
     });
@@ -85,17 +85,17 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
     tracing::info!(cluster, "actuator is up");
     tokio::select! {
         () = super::drive(STEP_MS, &reporter, async || actuator.step(&*clock, WATCH_MS).await) => {}
-        () = reporter.keep_asking(&credentials) => {}
+        () = reporter.poll_credentials(&credentials) => {}
     }
     Ok(())
 }
 
 /// Logs problems of the delivery from git to the cluster, as long as the process runs.
 async fn follow(mut deliveries: DeliveryWatch, clock: Arc<dyn Fn() -> Timestamp + Send + Sync>) {
-    let mut turns = tokio::time::interval(LOOK_EVERY);
-    turns.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        turns.tick().await;
+        ticks.tick().await;
         for news in deliveries.look(clock()).await {
             tracing::warn!("{news}");
         }

@@ -45,14 +45,14 @@ pub fn profile(kind: AgentKind) -> AgentProfile {
 /// # Errors
 /// Returns an error if the model is missing. It lists the three ways to get it.
 pub fn retriever() -> anyhow::Result<Arc<Retriever>> {
-    shelf().map(Arc::new)
+    load_retriever().map(Arc::new)
 }
 
-/// Same as [`retriever`], to be extended.
+/// Same as [`retriever`], but returns an owned value that the caller can extend.
 ///
 /// # Errors
 /// Returns an error if the model is missing.
-pub fn shelf() -> anyhow::Result<Retriever> {
+pub fn load_retriever() -> anyhow::Result<Retriever> {
     let embedder = embedder()?;
     let retriever = Retriever::new(shipped(), Some(embedder.clone()))?;
     embedder.seal();
@@ -69,27 +69,27 @@ pub fn embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
     Ok(Arc::new(CachedEmbedder::new(MiniLm::load(&folder)?, vectors)))
 }
 
-/// Same as [`shelf`], but searches by words only if no model is installed. If a model is configured
+/// Same as [`load_retriever`], but searches by words only if no model is installed. If a model is configured
 /// and cannot be loaded, that is an error.
-fn shelf_of_agent() -> anyhow::Result<Retriever> {
+fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
     match model::locate() {
         Err(missing @ PortError::NotFound { .. }) if std::env::var_os(model::DIR_VARIABLE).is_none() => {
-            tracing::warn!("runbooks are found by their words alone, and not by their meaning: {missing}");
+            tracing::warn!("runbook search uses keywords only: {missing}");
             Ok(Retriever::new(shipped(), None)?)
         }
-        _ => shelf(),
+        _ => load_retriever(),
     }
 }
 
-/// Same as [`shelf_of_agent`]. If `directory` is not empty, the cross-encoder in it reorders the
+/// Same as [`load_retriever_with_fallback`]. If `directory` is not empty, the cross-encoder in it reorders the
 /// best passages.
-fn shelf_read_by(directory: &str) -> anyhow::Result<Retriever> {
-    let shelf = shelf_of_agent()?;
+fn load_retriever_with_reranker(directory: &str) -> anyhow::Result<Retriever> {
+    let retriever = load_retriever_with_fallback()?;
     if directory.is_empty() {
-        return Ok(shelf);
+        return Ok(retriever);
     }
     let scorer = CrossEncoder::load(Path::new(directory)).context("diagnostics.rag.cross_encoder")?;
-    Ok(shelf.reranked_by(Arc::new(scorer)))
+    Ok(retriever.reranked_by(Arc::new(scorer)))
 }
 
 /// Returns an agent's settings from the configuration.
@@ -126,7 +126,7 @@ pub fn engine_settings(wiring: &Wiring) -> Settings {
 
 /// Keeps the rules for early checks up to date. If they are out of date, the agent only sends a
 /// proposal that the coordinator then refuses.
-async fn keep_rules(early: EarlyRules<EarlyPolicy>, coordinator: CoordinatorClient, kind: AgentKind) {
+async fn refresh_rules(early: EarlyRules<EarlyPolicy>, coordinator: CoordinatorClient, kind: AgentKind) {
     let mut known: Option<Policy> = None;
     loop {
         if let Ok(status) = coordinator.status().await {
@@ -148,19 +148,19 @@ async fn keep_rules(early: EarlyRules<EarlyPolicy>, coordinator: CoordinatorClie
 pub async fn run(wiring: &Wiring, kind: AgentKind, replay: bool) -> anyhow::Result<()> {
     let nonce = rand::random::<u16>();
     // Calls to models take real time, so convert the interval.
-    let look_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
-    let mut panel = crate::models::panel(&wiring.config, look_ms, |name| std::env::var(name).ok())?;
+    let interval_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
+    let mut panel = crate::models::panel(&wiring.config, interval_ms, |name| std::env::var(name).ok())?;
     if !panel.models.is_empty() {
         panel.compressor = crate::models::compressor(&wiring.config)?;
     }
     let cross_encoder = wiring.config.diagnostics.rag.cross_encoder.clone();
-    let retriever = tokio::task::spawn_blocking(move || shelf_read_by(&cross_encoder)).await??;
+    let retriever = tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
     let bus = wiring.bus().await?;
-    let retriever = retriever.with_team(Arc::new(StoredLibrary::new(bus.clone(), team_library::DIAGNOSIS)));
+    let retriever = retriever.with_team(Arc::new(StoredLibrary::new(bus.clone(), team_library::DIAGNOSIS_TIMEOUT)));
     let evidence = EvidenceEngine::new(Arc::new(retriever), engine_settings(wiring));
     let policy = EarlyRules::new(EarlyPolicy { rules: wiring.config.limit_rules() });
     let coordinator = wiring.coordinator(&Principal::Agent(kind))?;
-    let keeping = keep_rules(policy.clone(), coordinator.clone(), kind);
+    let keeping = refresh_rules(policy.clone(), coordinator.clone(), kind);
     // An agent that reads recorded telemetry does not replace the one that watches the clusters, so
     // it sends no reports.
     let reporter: Box<dyn WorkReporter> =
@@ -176,7 +176,7 @@ pub async fn run(wiring: &Wiring, kind: AgentKind, replay: bool) -> anyhow::Resu
     // the baselines again.
     let mut agent = Agent::new(profile(kind), settings(wiring, &format!("{nonce:04x}"), replay), ports, u64::from(nonce));
     tracing::info!(%kind, replay, "agent is up");
-    // All agents read the same telemetry: one of them counts what is lost.
+    // All agents read the same telemetry, so only one counts unattributed signals.
     let mut unattributed = (kind == AgentKind::Sre && !replay).then(|| Publisher::new(wiring.cluster_names()));
     let step = async || {
         agent.step(wiring.clock.now()).await?;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Time between two checks whether the server still runs.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the bus until it should exit.
 ///
@@ -15,14 +15,14 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Returns an error if nats-server is not installed, does not start, or exits.
 pub async fn run(data: PathBuf, port: u16) -> anyhow::Result<()> {
     let mut server = tokio::task::spawn_blocking(move || server::spawn(&data, port)).await??;
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    let end = super::asked_to_end();
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
+    let end = super::shutdown_signal();
     tokio::pin!(end);
     loop {
         tokio::select! {
             () = &mut end => return Ok(()),
-            _ = looks.tick() => if server.has_ended() {
-                bail!("nats-server has ended; its log is beside its streams");
+            _ = ticks.tick() => if server.has_ended() {
+                bail!("nats-server exited; see the log next to its streams");
             }
         }
     }

@@ -18,9 +18,8 @@ use picket_core::parts::{Part, PartsView};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a component may be silent or failing before people are told in chat. A component that
-/// is only restarted works again by then.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// How long a component may be silent or failing before chat reports it. This is longer than a restart takes.
+const FAILURE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
 /// The chat channels, with a coordinator client for each person who may decide in them.
 pub type Chat = ChatOps<PerPerson<CoordinatorClient>>;
@@ -38,7 +37,7 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
     let clocks = Clocks { run: wiring.now(), wall: wall_clock() };
     let chat = ChatOps::start(&settings, &wiring.data("chatops")?, approvers(wiring, &settings)?, clocks).await?;
     if let Some(address) = chat.address() {
-        tracing::info!(%address, "presses in chat are taken");
+        tracing::info!(%address, "listening for chat button presses");
     }
     Ok(Some(chat))
 }
@@ -47,7 +46,7 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
 ///
 /// # Errors
 /// Returns an error if the dashboard's certificate cannot be read.
-pub fn among(wiring: &Wiring, chat: Chat, parts: PartsView, bus: JetStreamBus) -> anyhow::Result<Chat> {
+pub fn connect_to_bus(wiring: &Wiring, chat: Chat, parts: PartsView, bus: JetStreamBus) -> anyhow::Result<Chat> {
     let reporter = parts::reporter(wiring, Part::Chat, Some(bus.clone()));
     let identity = Identity::read(wiring.pki(), &Principal::Dashboard)?;
     let answering = Answering {
@@ -56,7 +55,7 @@ pub fn among(wiring: &Wiring, chat: Chat, parts: PartsView, bus: JetStreamBus) -
         signer_of: Arc::new(move |statement, signature| identity.signer_of(statement, signature).map_err(|error| error.to_string())),
         pace: Pace::default(),
     };
-    let chat = chat.telling_of(parts, PATIENCE).telling_of_problems(pages::listen(bus)).reporting(Arc::new(reporter));
+    let chat = chat.telling_of(parts, FAILURE_GRACE_PERIOD).telling_of_problems(pages::listen(bus)).reporting(Arc::new(reporter));
     Ok(chat.answering(answering))
 }
 
@@ -64,7 +63,7 @@ fn approvers(wiring: &Wiring, settings: &ChatOpsSettings) -> anyhow::Result<PerP
     let names = settings.slack.directory().approvers();
     let client = |name: PersonName| {
         let human = Principal::Human(name.as_str().to_owned());
-        let client = wiring.coordinator(&human).context("chatops: whoever approves in chat needs a certificate here")?;
+        let client = wiring.coordinator(&human).context("chatops: every chat approver needs a certificate on this machine")?;
         anyhow::Ok((name.as_str().to_owned(), client))
     };
     Ok(PerPerson::new(names.into_iter().map(client).collect::<Result<Vec<_>, _>>()?))
@@ -76,5 +75,5 @@ fn approvers(wiring: &Wiring, settings: &ChatOpsSettings) -> anyhow::Result<PerP
 /// Returns an error if a channel fails permanently.
 pub async fn run(wiring: &Wiring, chat: Option<Chat>) -> anyhow::Result<()> {
     let Some(chat) = chat else { return Ok(()) };
-    Ok(chat.run(wiring.coordinator(&Principal::Dashboard)?, super::asked_to_end()).await?)
+    Ok(chat.run(wiring.coordinator(&Principal::Dashboard)?, super::shutdown_signal()).await?)
 }

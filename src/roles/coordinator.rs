@@ -13,7 +13,7 @@ use picket_state_machine::Settings;
 use std::time::Duration;
 
 /// Real time between two checks whether the node serves clients.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the cap that `current_phase` sets for all agents.
 fn site_cap(config: &Config) -> Option<PhaseCap> {
@@ -63,10 +63,10 @@ pub fn compress_days(settings: &mut Settings, day_s: f64) {
 /// Updates the node's metrics while it is awaited. Other components learn the node's state from the
 /// leader, so it sends no reports itself.
 async fn measure_work(node: &NodeHandle) {
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        looks.tick().await;
+        ticks.tick().await;
         if node.is_serving().await {
             measure(&Part::Coordinator { id: node.id() }, wall_clock());
         }
@@ -85,7 +85,7 @@ pub async fn run(wiring: &Wiring, id: u64, join: bool, compressed_day_s: Option<
     let demonstration = pki::is_demonstration(&ca)?;
     let mut settings = settings(&wiring.config, demonstration);
     if let Some(day_s) = compressed_day_s {
-        anyhow::ensure!(demonstration && day_s >= 1.0, "--compressed-day-s is for the demonstration CA alone, and at least 1");
+        anyhow::ensure!(demonstration && day_s >= 1.0, "--compressed-day-s requires the demonstration CA and must be at least 1");
         compress_days(&mut settings, day_s);
     }
     let bootstrap = !join && peers.keys().next() == Some(&id);
@@ -103,12 +103,12 @@ pub async fn run(wiring: &Wiring, id: u64, join: bool, compressed_day_s: Option<
     .await?;
     tracing::info!(id, address = %node.local_addr(), demonstration, "coordinator node is up");
     tokio::select! {
-        () = super::asked_to_end() => {
+        () = super::shutdown_signal() => {
             node.shutdown().await;
             Ok(())
         }
         () = measure_work(&node) => Ok(()),
-        why = node.ended() => anyhow::bail!("node {id} serves nobody any more ({why}); look at its disk, and start it again"),
+        why = node.ended() => anyhow::bail!("node {id} stopped serving: {why}; check its disk and restart it"),
     }
 }
 
@@ -119,7 +119,7 @@ mod tests {
     use picket_state_machine::State;
 
     #[test]
-    fn a_site_limits_the_phase_only_if_it_says_so() {
+    fn caps_phase_only_if_configured() {
         let reference = include_str!("../../tests/fixtures/sre-agent-config.yaml");
         let with = |phase: &str| reference.replace("current_phase: \"observe\"", phase);
         for (phase, highest) in [

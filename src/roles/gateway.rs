@@ -18,18 +18,18 @@ use std::time::Duration;
 /// Maximum number of requests at the same time. Further clients are told to retry later.
 const REQUESTS_MAX: usize = 64;
 /// Real time between two checks whether telemetry arrives.
-const IDLE_LOOK: Duration = Duration::from_secs(5);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Suffix of the file with the token for recorded telemetry. It lies next to the file with the
 /// cluster's ingest token.
 pub const REPLAY_TOKEN_SUFFIX: &str = ".replay";
 
-/// What the gateway is told.
+/// Options of `picket gateway`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct GatewayOptions {
-    /// Certificate chain, PEM: with it, both addresses speak TLS alone. `picket pki gateway-tls` makes one.
+    /// PEM file with the TLS certificate chain. If set, both listeners require TLS. Create one with `picket pki gateway-tls`.
     #[arg(long, value_name = "FILE", env = "PICKET_GATEWAY_TLS_CERT", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
-    /// The certificate's private key, PEM. New files are read without a restart.
+    /// PEM file with the TLS private key. The certificate and key are reloaded when they change.
     #[arg(long, value_name = "FILE", env = "PICKET_GATEWAY_TLS_KEY", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
 }
@@ -71,14 +71,14 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     let bus = wiring.bus().await?;
     let reporter = parts::reporter(wiring, Part::Gateway, Some(bus.clone()));
     let ingestor = BusIngestor::new(Arc::new(bus), wiring.config.gateway.buffer_batches_max);
-    let reported = Arc::new(Reported { ingestor, reporter, requests: AtomicU64::new(0) });
+    let reported = Arc::new(ReportingIngestor { ingestor, reporter, requests: AtomicU64::new(0) });
     let gateway = serve(config, Arc::clone(&reported)).await?;
     if wiring.config.observability.ebpf_probe_depth == Some(ProbeDepth::NetworkFlow) {
         tracing::info!("observability.ebpf_probe_depth: Picket has no eBPF probe; send the network flows of OBI or Beyla to this gateway");
     }
     tracing::info!(grpc = %gateway.grpc_addr, http = %gateway.http_addr, tls = options.tls_cert.is_some(), "gateway is up");
     tokio::select! {
-        () = super::asked_to_end() => {}
+        () = super::shutdown_signal() => {}
         () = reported.idle(|| gateway.is_serving()) => {}
     }
     gateway.shutdown().await;
@@ -87,13 +87,13 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
 
 /// Reports the result of every publication. While no telemetry arrives, it reports that the gateway
 /// works.
-struct Reported<I, R> {
+struct ReportingIngestor<I, R> {
     ingestor: I,
     reporter: R,
     requests: AtomicU64,
 }
 
-impl<I: TelemetryIngestor, R: WorkReporter> TelemetryIngestor for Reported<I, R> {
+impl<I: TelemetryIngestor, R: WorkReporter> TelemetryIngestor for ReportingIngestor<I, R> {
     async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let published = self.ingestor.ingest(batches).await;
@@ -102,19 +102,19 @@ impl<I: TelemetryIngestor, R: WorkReporter> TelemetryIngestor for Reported<I, R>
     }
 }
 
-impl<I, R: WorkReporter> Reported<I, R> {
+impl<I, R: WorkReporter> ReportingIngestor<I, R> {
     /// Checks every few seconds, while it is awaited.
     async fn idle(&self, is_serving: impl Fn() -> bool) {
         let mut before = 0;
         loop {
-            tokio::time::sleep(IDLE_LOOK).await;
-            before = self.look(before, is_serving());
+            tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
+            before = self.report_health(before, is_serving());
         }
     }
 
     /// Reports success if no request arrived since the last check, when there were `before`
     /// requests. Newer requests have reported their own result.
-    fn look(&self, before: u64, is_serving: bool) -> u64 {
+    fn report_health(&self, before: u64, is_serving: bool) -> u64 {
         let requests = self.requests.load(Ordering::Relaxed);
         if !is_serving {
             self.reporter.stepped(Err(&PortError::Unavailable { what: "a listener of the gateway".into(), why: "it has ended".into() }));
@@ -131,9 +131,9 @@ mod tests {
     use std::sync::Mutex;
 
     #[derive(Default)]
-    struct Heard(Mutex<Vec<bool>>);
+    struct RecordingReporter(Mutex<Vec<bool>>);
 
-    impl WorkReporter for Heard {
+    impl WorkReporter for RecordingReporter {
         fn stepped(&self, outcome: Result<(), &PortError>) {
             self.0.lock().unwrap().push(outcome.is_ok());
         }
@@ -149,13 +149,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waiting_for_telemetry_is_work_and_telemetry_that_is_not_published_is_none() {
-        let gateway = Reported { ingestor: Full, reporter: Heard::default(), requests: AtomicU64::new(0) };
-        let before = gateway.look(0, true);
+    async fn idle_is_healthy_and_failed_publish_is_not() {
+        let gateway = ReportingIngestor { ingestor: Full, reporter: RecordingReporter::default(), requests: AtomicU64::new(0) };
+        let before = gateway.report_health(0, true);
         assert!(gateway.ingest(Vec::new()).await.is_err());
-        let before = gateway.look(before, true);
-        gateway.look(before, true);
-        gateway.look(before, false);
+        let before = gateway.report_health(before, true);
+        gateway.report_health(before, true);
+        gateway.report_health(before, false);
         assert_eq!(*gateway.reporter.0.lock().unwrap(), [true, false, true, false]);
     }
 }

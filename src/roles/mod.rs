@@ -21,7 +21,7 @@ use tokio::io::AsyncReadExt as _;
 pub const SUPERVISED_VARIABLE: &str = "PICKET_SUPERVISED";
 
 /// Completes when the process should exit: on SIGINT or SIGTERM, or when its supervisor is gone.
-pub async fn asked_to_end() {
+pub async fn shutdown_signal() {
     let mut terminate = match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
         Ok(signal) => signal,
         Err(error) => {
@@ -46,8 +46,8 @@ pub async fn asked_to_end() {
 
 /// Runs steps until the process should exit, and reports the result of each.
 pub async fn drive(every_ms: u64, reporter: &dyn WorkReporter, mut step: impl AsyncFnMut() -> Result<(), PortError>) {
-    let mut pace = Pace::new(every_ms);
-    let end = asked_to_end();
+    let mut backoff = Backoff::new(every_ms);
+    let end = shutdown_signal();
     tokio::pin!(end);
     loop {
         let pause = tokio::select! {
@@ -56,7 +56,7 @@ pub async fn drive(every_ms: u64, reporter: &dyn WorkReporter, mut step: impl As
                 let result = if done.is_ok() { "ok" } else { "failed" };
                 metrics::counter!("picket_steps_total", "result" => result).increment(1);
                 reporter.stepped(done.as_ref().copied());
-                pace.after(done)
+                backoff.after(done)
             }
         };
         tokio::select! {
@@ -69,7 +69,7 @@ pub async fn drive(every_ms: u64, reporter: &dyn WorkReporter, mut step: impl As
 /// Pauses between steps. They are short while steps succeed, and grow (with jitter) while steps
 /// fail.
 #[derive(Debug)]
-struct Pace {
+struct Backoff {
     every: Duration,
     failures: u32,
 }
@@ -77,7 +77,7 @@ struct Pace {
 /// Longest pause after failures.
 const PAUSE_MAX_MS: u64 = 5_000;
 
-impl Pace {
+impl Backoff {
     const fn new(every_ms: u64) -> Self {
         Self { every: Duration::from_millis(every_ms), failures: 0 }
     }

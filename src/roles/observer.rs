@@ -4,7 +4,7 @@
 use super::pager::Pager;
 use crate::counted::Counted;
 use crate::observer_reader::ObserverReader;
-use crate::prometheus::PrometheusOfCluster;
+use crate::prometheus::PrometheusConnection;
 use crate::wiring::Wiring;
 use crate::{pages, parts};
 use picket_adapters::prometheus;
@@ -38,12 +38,12 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let reporter = parts::reporter(wiring, Part::Observer { cluster: cluster.into() }, Some(bus.clone()));
     let configured = wiring.cluster(cluster)?;
     let reader = ObserverReader::new(wiring, configured).await?;
-    // Beside the observer: what Prometheus does never delays it.
+    // Use a separate task, so that a slow Prometheus cannot delay the observer.
     let metrics = (!configured.prometheus_url.is_empty()).then(|| {
         let cluster = configured.clone();
         let connect = move || {
             let cluster = cluster.clone();
-            async move { PrometheusOfCluster::new(&cluster).await }
+            async move { PrometheusConnection::new(&cluster).await }
         };
         tokio::spawn(prometheus::follow(configured.clone(), connect, sampled_by_query(), bus.clone(), wiring.clock))
     });

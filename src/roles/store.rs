@@ -23,7 +23,7 @@ const JOURNAL_BYTES_MAX: u64 = 64 << 20;
 const ANSWERS_AT_ONCE: usize = 4;
 const PRUNE_EVERY: Duration = Duration::from_secs(3_600);
 /// Delay before the store subscribes again after the bus has closed the subscription.
-const SUBSCRIBE_AGAIN: Duration = Duration::from_secs(5);
+const RESUBSCRIBE_DELAY: Duration = Duration::from_secs(5);
 
 /// Returns the location of the store: `store.url`, else `DATABASE_URL`, else a file.
 ///
@@ -49,7 +49,7 @@ pub fn place(wiring: &Wiring) -> anyhow::Result<Place> {
         Ok(server) => Ok(Place::Server(Box::new(with_vectors(server)))),
         Err(why) => {
             // The variable may be meant for another program.
-            tracing::warn!(why, "{DATABASE_VARIABLE} names no PostgreSQL database that can be used; the store is a file");
+            tracing::warn!(why, "{DATABASE_VARIABLE} is not a usable PostgreSQL URL; using a file for the store");
             file()
         }
     }
@@ -96,20 +96,20 @@ async fn answer_all(keeper: &Keeper<AnyStore>, bus: &JetStreamBus) {
                 let asked = futures::stream::unfold(questions, async |mut questions| Some((questions.next().await?, questions)));
                 asked.for_each_concurrent(ANSWERS_AT_ONCE, |asked| answer(keeper, asked)).await;
             }
-            Err(error) => tracing::warn!(%error, "nobody can ask the store"),
+            Err(error) => tracing::warn!(%error, "failed to subscribe to store requests"),
         }
-        tokio::time::sleep(SUBSCRIBE_AGAIN).await;
+        tokio::time::sleep(RESUBSCRIBE_DELAY).await;
     }
 }
 
 async fn answer(keeper: &Keeper<AnyStore>, asked: AskedQuestion) {
     let answer = match serde_json::from_slice::<Question>(&asked.text) {
         Ok(question) => keeper.answer(&question).await,
-        Err(error) => Answer::Failed { why: format!("this Picket does not know the question: {error}") },
+        Err(error) => Answer::Failed { why: format!("this release does not support the request: {error}") },
     };
     let text = serde_json::to_vec(&answer).expect("answers are plain data");
     if let Err(error) = asked.answer(&text).await {
-        tracing::warn!(%error, "an answer of the store was not sent");
+        tracing::warn!(%error, "failed to send a store response");
     }
 }
 
@@ -119,7 +119,7 @@ async fn prune(keeper: &Keeper<AnyStore>) {
     loop {
         hours.tick().await;
         if let Err(error) = keeper.prune().await {
-            tracing::warn!(%error, "old records were not removed; the next try is in an hour");
+            tracing::warn!(%error, "failed to prune old records; retrying in an hour");
         }
     }
 }

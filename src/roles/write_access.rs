@@ -7,23 +7,23 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Real time between two checks.
-const ASK_EVERY: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Forwards reports. A step only counts as successful while the cluster accepts the credentials.
 pub struct WithWriteAccess<R> {
     reporter: R,
-    trouble: Mutex<Option<PortError>>,
+    last_error: Mutex<Option<PortError>>,
 }
 
 impl<R: WorkReporter> WithWriteAccess<R> {
     /// Creates a reporter that assumes valid credentials until the first check.
     pub const fn new(reporter: R) -> Self {
-        Self { reporter, trouble: Mutex::new(None) }
+        Self { reporter, last_error: Mutex::new(None) }
     }
 
     /// Checks the credentials regularly, while it is awaited.
-    pub async fn keep_asking(&self, cluster: &KubernetesExecutor) {
-        let mut questions = tokio::time::interval(ASK_EVERY);
+    pub async fn poll_credentials(&self, cluster: &KubernetesExecutor) {
+        let mut questions = tokio::time::interval(POLL_INTERVAL);
         questions.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             questions.tick().await;
@@ -32,14 +32,14 @@ impl<R: WorkReporter> WithWriteAccess<R> {
     }
 
     fn note(&self, answer: PortResult<()>) {
-        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = answer.err();
+        *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = answer.err();
     }
 }
 
 impl<R: WorkReporter> WorkReporter for WithWriteAccess<R> {
     fn stepped(&self, outcome: Result<(), &PortError>) {
-        let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        self.reporter.stepped(outcome.and(trouble.as_ref().map_or(Ok(()), Err)));
+        let last_error = self.last_error.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        self.reporter.stepped(outcome.and(last_error.as_ref().map_or(Ok(()), Err)));
     }
 }
 
@@ -48,17 +48,17 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Heard(Mutex<Vec<bool>>);
+    struct RecordingReporter(Mutex<Vec<bool>>);
 
-    impl WorkReporter for &Heard {
+    impl WorkReporter for &RecordingReporter {
         fn stepped(&self, outcome: Result<(), &PortError>) {
             self.0.lock().unwrap().push(outcome.is_ok());
         }
     }
 
     #[test]
-    fn an_idle_actuator_whose_token_is_refused_does_not_report_success() {
-        let heard = Heard::default();
+    fn reports_failure_while_token_is_refused() {
+        let heard = RecordingReporter::default();
         let reporter = WithWriteAccess::new(&heard);
         reporter.stepped(Ok(()));
         reporter.note(Err(PortError::Unavailable { what: "access review".into(), why: "the API server refuses the token".into() }));

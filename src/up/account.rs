@@ -1,4 +1,4 @@
-//! `picket up --apply`: Picket reads with an account of its own, which may only read, instead of the person's credentials.
+//! `picket up --apply`: creates a read-only service account, which Picket uses instead of the user's credentials.
 
 use crate::local_mesh::write_secret;
 use anyhow::Context as _;
@@ -6,7 +6,7 @@ use picket_kubernetes::{ApiObjects, Kubeconfig, ObserverAccount};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The tokens last a day at the most.
+/// Tokens expire after at most one day.
 const RENEW_EVERY: Duration = Duration::from_secs(3600);
 
 /// Creates the account, and returns the access that uses it. Its token is renewed while this process runs.
@@ -27,12 +27,12 @@ async fn renew(account: &ObserverAccount, server: &ApiObjects, file: &Path) -> a
 }
 
 async fn keep_renewing(account: ObserverAccount, server: ApiObjects, file: PathBuf) {
-    let mut turns = tokio::time::interval(RENEW_EVERY);
-    turns.tick().await;
+    let mut ticks = tokio::time::interval(RENEW_EVERY);
+    ticks.tick().await;
     loop {
-        turns.tick().await;
+        ticks.tick().await;
         if let Err(error) = renew(&account, &server, &file).await {
-            tracing::warn!("the token of Picket's account is not renewed: {error:#}");
+            tracing::warn!("failed to renew the service account token: {error:#}");
         }
     }
 }

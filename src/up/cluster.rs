@@ -1,4 +1,4 @@
-//! A cluster that is followed by its API.
+//! Watches a cluster through its API.
 
 use anyhow::bail;
 use picket_core::time::Timestamp;
@@ -9,17 +9,16 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Updates that wait to be taken; a page of a list is one.
+/// Capacity of the update queue. A page of a list counts as one update.
 const UPDATES_MAX: usize = 64;
-/// The first reading of the largest clusters takes less.
-const READ_WITHIN: Duration = Duration::from_secs(60);
-/// Changes that come together are shown together.
-const GATHER: Duration = Duration::from_millis(300);
-/// Trouble shows by itself as time passes: a pod that does not become ready, for one.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// Timeout for the initial sync. It is enough for the largest clusters.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
+/// Changes within this period are shown together.
+const DEBOUNCE: Duration = Duration::from_millis(300);
+/// Some problems appear without an update, such as a pod that never becomes ready.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// One cluster, followed.
-pub struct Followed {
+pub struct WatchedCluster {
     pub view: View,
     pub listing: Listing,
     pub last_lines: LastLines,
@@ -29,8 +28,8 @@ pub struct Followed {
     _tasks: JoinSet<()>,
 }
 
-impl Followed {
-    /// Begins to follow it, in these namespaces or in all.
+impl WatchedCluster {
+    /// Starts watching `namespaces`, or all namespaces if the list is empty.
     pub fn start(objects: ApiObjects, namespaces: &[String]) -> Self {
         let (sender, updates) = mpsc::channel(UPDATES_MAX);
         let tasks = Follower::new(objects.clone(), namespaces.to_vec()).start(&Inventory::KINDS, &sender);
@@ -45,18 +44,18 @@ impl Followed {
         }
     }
 
-    /// Waits until everything that can be read was read once.
+    /// Waits until all accessible objects have been listed.
     ///
     /// # Errors
-    /// When the server does not answer in time, or shows no pods to these credentials.
-    pub async fn read_whole(&mut self) -> anyhow::Result<()> {
-        let until = Instant::now() + READ_WITHIN;
+    /// Returns an error if the server times out or the credentials cannot list pods.
+    pub async fn wait_for_sync(&mut self) -> anyhow::Result<()> {
+        let until = Instant::now() + SYNC_TIMEOUT;
         while !self.view.is_complete(&Inventory::KINDS, self.namespaces) {
             match tokio::time::timeout_at(until, self.updates.recv()).await {
                 Ok(Some(update)) => self.view.take(update),
-                Ok(None) => bail!("nothing follows it any more"),
+                Ok(None) => bail!("all watches have stopped"),
                 Err(_) if self.view.inventory.has_read(Kind::Pod) => break,
-                Err(_) => bail!("no answer within {} s ({})", READ_WITHIN.as_secs(), self.view.lost().unwrap_or("no reason is known")),
+                Err(_) => bail!("no answer within {} s ({})", SYNC_TIMEOUT.as_secs(), self.view.lost().unwrap_or("no reason is known")),
             }
         }
         if !self.view.inventory.has_read(Kind::Pod) {
@@ -68,19 +67,19 @@ impl Followed {
         Ok(())
     }
 
-    /// Takes what has changed, and waits for it when nothing has.
+    /// Waits for the next changes and applies them. Returns after `POLL_INTERVAL` if there are none.
     pub async fn changed(&mut self) {
-        let until = Instant::now() + LOOK_EVERY;
+        let until = Instant::now() + POLL_INTERVAL;
         let Ok(Some(first)) = tokio::time::timeout_at(until, self.updates.recv()).await else { return };
         self.view.take(first);
-        let until = Instant::now() + GATHER;
+        let until = Instant::now() + DEBOUNCE;
         while let Ok(Some(update)) = tokio::time::timeout_at(until, self.updates.recv()).await {
             self.view.take(update);
         }
     }
 
-    /// Works out what is wrong now.
-    pub async fn look(&mut self, now: Timestamp) {
+    /// Updates the list of problems and their log lines.
+    pub async fn refresh(&mut self, now: Timestamp) {
         self.listing.update(self.view.inventory.problems(now), now);
         self.last_lines.update(&self.objects, &self.listing.listed()).await;
     }

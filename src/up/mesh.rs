@@ -25,7 +25,7 @@ const INGEST_TOKEN: &str = "ingest.token";
 /// Timeout of one call in the search for a Prometheus, in real time.
 const PROMETHEUS_TIMEOUT_MS: u64 = 5_000;
 /// Time in which the bus must start. It reads its files first.
-const BUS_WITHIN: Duration = Duration::from_secs(30);
+const BUS_START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The running components.
 pub struct Mesh {
@@ -51,7 +51,7 @@ pub fn folder(context: &str) -> anyhow::Result<PathBuf> {
     let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let data = set("XDG_DATA_HOME").or_else(|| set("HOME").map(|home| home.join(".local/share")));
     let folder = data.context("neither XDG_DATA_HOME nor HOME is set")?.join("picket/up").join(cluster_name(context));
-    std::fs::create_dir_all(&folder).with_context(|| format!("{}: cannot be made", folder.display()))?;
+    std::fs::create_dir_all(&folder).with_context(|| format!("{}: cannot be created", folder.display()))?;
     Ok(folder)
 }
 
@@ -76,12 +76,12 @@ fn configuration(folder: &Path, cluster: Cluster, listen: &str) -> anyhow::Resul
     let mesh = &mut config.mesh;
     let mut ports = Ports::default();
     let bus = mesh.nats_url.rsplit('/').next().unwrap_or_default();
-    mesh.nats_url = format!("nats://{}", ports.address_like(bus)?);
+    mesh.nats_url = format!("nats://{}", ports.preferred_address(bus)?);
     let coordinator = mesh.coordinators.get(&1).cloned().unwrap_or_default();
-    mesh.coordinators = [(1, ports.address_like(&coordinator)?)].into();
-    mesh.otlp_grpc_listen = ports.address_like(&mesh.otlp_grpc_listen)?;
-    mesh.otlp_http_listen = ports.address_like(&mesh.otlp_http_listen)?;
-    mesh.dashboard_listen = ports.address_like(listen)?;
+    mesh.coordinators = [(1, ports.preferred_address(&coordinator)?)].into();
+    mesh.otlp_grpc_listen = ports.preferred_address(&mesh.otlp_grpc_listen)?;
+    mesh.otlp_http_listen = ports.preferred_address(&mesh.otlp_http_listen)?;
+    mesh.dashboard_listen = ports.preferred_address(listen)?;
     mesh.pki_dir = folder.join("pki").display().to_string();
     mesh.data_dir = folder.join("data").display().to_string();
     mesh.clusters = vec![cluster];
@@ -140,7 +140,7 @@ fn sdk_variables(address: &str, token: &str) -> String {
 async fn prometheus(context: &str, options: &UpOptions) -> Search {
     match options.prometheus.as_deref() {
         Some("off") => Search::default(),
-        Some(url) => Search { url: Some(url.to_owned()), said: String::new() },
+        Some(url) => Search { url: Some(url.to_owned()), message: String::new() },
         None => match (Kubeconfig { file: options.kubeconfig.clone(), context: Some(context.to_owned()) }).client().await {
             Ok(client) => find(ApiObjects::new(client, PROMETHEUS_TIMEOUT_MS), &options.namespace).await,
             // Ignore the error, because the observer uses the same credentials and reports the problem.
@@ -154,7 +154,7 @@ fn lock(folder: &Path) -> anyhow::Result<File> {
     let file = File::create(folder.join("lock"))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => bail!("another `picket up` runs for this cluster; its page is named there"),
+        Err(TryLockError::WouldBlock) => bail!("another `picket up` runs for this cluster; its output shows the dashboard's address"),
         Err(TryLockError::Error(error)) => Err(error.into()),
     }
 }
@@ -169,7 +169,7 @@ impl Mesh {
         let name = cluster_name(context);
         let folder = folder(context)?;
         for part in ["data", "logs", "pids"] {
-            std::fs::create_dir_all(folder.join(part)).with_context(|| format!("{}: cannot be made", folder.display()))?;
+            std::fs::create_dir_all(folder.join(part)).with_context(|| format!("{}: cannot be created", folder.display()))?;
         }
         let lock = lock(&folder)?;
         let ingest_token_file = credentials(&folder, &name)?.display().to_string();
@@ -213,7 +213,7 @@ impl Mesh {
             collector_file,
             sdk_file,
             remote_write_file,
-            metrics: prometheus.said,
+            metrics: prometheus.message,
             runbooks: Some(runbooks),
             _lock: lock,
         })
@@ -223,13 +223,13 @@ impl Mesh {
     ///
     /// # Errors
     /// Returns an error if a component exits repeatedly.
-    pub fn tend(&mut self) -> anyhow::Result<()> {
+    pub fn supervise(&mut self) -> anyhow::Result<()> {
         if self.runbooks.take_if(|runbooks| runbooks.is_finished()).is_some() {
             for kind in AgentKind::ALL {
                 self.supervisor.start(&format!("agent-{kind}"), &["agent", "--kind", kind.as_str()])?;
             }
         }
-        self.supervisor.restart_what_died()
+        self.supervisor.restart_exited()
     }
 
     /// Stops all components. Their data stays in the folder.
@@ -239,7 +239,7 @@ impl Mesh {
 }
 
 async fn wait_for_bus(wiring: &Wiring) -> anyhow::Result<()> {
-    let until = tokio::time::Instant::now() + BUS_WITHIN;
+    let until = tokio::time::Instant::now() + BUS_START_TIMEOUT;
     loop {
         match wiring.bus().await {
             Ok(_) => return Ok(()),
@@ -254,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn contexts_of_clouds_are_named_by_their_cluster() {
+    fn derives_cluster_name_from_context() {
         for (context, name) in [
             ("minikube", "minikube"),
             ("arn:aws:eks:eu-west-1:1234:cluster/shop", "shop"),
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_start_keeps_what_was_set_and_moves_away_from_taken_ports() {
+    fn restart_keeps_settings_and_avoids_used_ports() {
         let folder = tempfile::tempdir().unwrap();
         let cluster = || Cluster { name: "shop".into(), context: "shop".into(), ..Cluster::default() };
         let mut first = configuration(folder.path(), cluster(), "127.0.0.1:0").unwrap();
@@ -280,7 +280,7 @@ mod tests {
 
     /// `tests/recipes.rs` checks that the Collector accepts the configurations in the manual.
     #[test]
-    fn the_manual_shows_what_is_written() {
+    fn generated_files_match_docs() {
         let manual = include_str!("../../docs/telemetry.md");
         for written in [collector_stanza("127.0.0.1:14318", "TOKEN"), sdk_variables("127.0.0.1:14318", "TOKEN")] {
             assert!(manual.contains(&written), "{written}");
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn one_folder_serves_one_mesh() {
+    fn folder_lock_is_exclusive() {
         let folder = tempfile::tempdir().unwrap();
         let held = lock(folder.path()).unwrap();
         assert!(lock(folder.path()).is_err());

@@ -1,4 +1,4 @@
-//! `picket up`: what is wrong in a real cluster, from its API alone, in the terminal and on a page.
+//! `picket up`: finds problems through a cluster's API, and shows them in the terminal and on the dashboard.
 
 mod account;
 mod cluster;
@@ -9,7 +9,7 @@ mod report;
 mod tests;
 
 use anyhow::Context as _;
-use cluster::Followed;
+use cluster::WatchedCluster;
 use mesh::Mesh;
 use picket_adapters::clock::RunClock;
 use picket_kubernetes::{ApiObjects, Kubeconfig};
@@ -20,46 +20,45 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use tokio::task::JoinHandle;
 
-/// What `picket up` is told.
+/// Options of `picket up`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct UpOptions {
-    /// Which context of the kubeconfig; the current one when not given.
+    /// Name of the kubeconfig context to use. Defaults to the current context.
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
-    /// A kubeconfig; $KUBECONFIG or ~/.kube/config when not given.
+    /// Path to the kubeconfig file. Defaults to $KUBECONFIG or ~/.kube/config.
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Only these namespaces, for credentials that may not read the others.
+    /// Comma-separated namespaces to watch. Defaults to all. Use this if your credentials cannot read all namespaces.
     #[arg(long, value_name = "NS", value_delimiter = ',', num_args = 1..)]
     pub namespace: Vec<String>,
-    /// Creates an account in the cluster that may only read, and uses that instead of your credentials.
+    /// Create a read-only service account in the cluster, and use it instead of your credentials.
     #[arg(long)]
     pub apply: bool,
-    /// The cluster's Prometheus, or another server of its query API, for requests, memory and CPU; `off` for none. Without this, one is
-    /// looked for in the cluster.
+    /// URL of a Prometheus-compatible server for request, memory and CPU metrics, or `off` to use none. By default, Picket looks for one in the cluster.
     #[arg(long, value_name = "URL", conflicts_with_all = ["once", "no_page"])]
     pub prometheus: Option<String>,
-    /// Prints what is wrong now, and ends.
+    /// Print the current problems and exit.
     #[arg(long)]
     pub once: bool,
-    /// Machine output; with --once.
+    /// Print JSON. Requires --once.
     #[arg(long, requires = "once")]
     pub json: bool,
-    /// Address of the page; the next free one when it is taken.
+    /// Address to serve the dashboard on. If it is in use, a free port is chosen.
     #[arg(long, default_value = "127.0.0.1:8080", conflicts_with = "once")]
     pub listen: SocketAddr,
-    /// Shows the report in the terminal alone, and starts no other process.
+    /// Show the report only in the terminal, without starting the dashboard or other processes.
     #[arg(long, conflicts_with = "once")]
     pub no_page: bool,
 }
 
-/// For one call, real time: a page of a list is megabytes, and the cluster may be far away.
+/// Timeout for one call, in real time. It allows for list pages of several megabytes from a distant cluster.
 const CALL_TIMEOUT_MS: u64 = 30_000;
 
-/// Reads the cluster and shows what is wrong in it, until it is asked to end.
+/// Watches the cluster and shows its problems until shutdown.
 ///
 /// # Errors
-/// When the kubeconfig cannot be used, or the cluster does not answer.
+/// Returns an error if the kubeconfig cannot be used, or the cluster does not answer.
 pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
     let own = Kubeconfig { file: options.kubeconfig.clone(), context: options.context.clone() };
     let context = own.context_name()?;
@@ -71,22 +70,22 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
     let objects = ApiObjects::new(access.client().await?, CALL_TIMEOUT_MS);
     let clock = RunClock::real();
     eprintln!("reading the cluster of context {context}; {written}");
-    let mut cluster = Followed::start(objects, &options.namespace);
-    cluster.read_whole().await.with_context(|| format!("the cluster of context {context}"))?;
+    let mut cluster = WatchedCluster::start(objects, &options.namespace);
+    cluster.wait_for_sync().await.with_context(|| format!("the cluster of context {context}"))?;
     if options.once {
-        cluster.look(clock.now()).await;
+        cluster.refresh(clock.now()).await;
         let report = Report::new(&context, &cluster);
         let text = if options.json { serde_json::to_string_pretty(&report)? + "\n" } else { report.text(clock.now()) };
         std::io::stdout().write_all(text.as_bytes())?;
         return Ok(());
     }
     let mut page = Page::start(&context, &UpOptions { kubeconfig: access.file, ..options.clone() });
-    let end = crate::roles::asked_to_end();
+    let end = crate::roles::shutdown_signal();
     tokio::pin!(end);
     let mut screen = Screen::default();
     loop {
-        cluster.look(clock.now()).await;
-        page.tend();
+        cluster.refresh(clock.now()).await;
+        page.supervise();
         screen.show(&Report::new(&context, &cluster), &page.line(), clock.now())?;
         tokio::select! {
             () = &mut end => break,
@@ -98,9 +97,9 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The page, as far as it is there: the report does not wait for it.
+/// The state of the dashboard. The terminal report does not wait for it.
 enum Page {
-    Unwanted,
+    Disabled,
     Starting(JoinHandle<anyhow::Result<Mesh>>),
     Running(Box<Mesh>),
     Failed(String),
@@ -109,13 +108,13 @@ enum Page {
 impl Page {
     fn start(context: &str, options: &UpOptions) -> Self {
         if options.no_page {
-            return Self::Unwanted;
+            return Self::Disabled;
         }
         let (context, options) = (context.to_owned(), options.clone());
         Self::Starting(tokio::spawn(async move { Mesh::start(&context, &options).await }))
     }
 
-    /// Resolves once, when it is known whether there is a page.
+    /// Completes when the dashboard has started or failed to start. Later calls never complete.
     async fn has_started(&mut self) {
         let Self::Starting(start) = self else { return std::future::pending().await };
         *self = match start.await {
@@ -125,9 +124,9 @@ impl Page {
         };
     }
 
-    fn tend(&mut self) {
+    fn supervise(&mut self) {
         if let Self::Running(mesh) = self
-            && let Err(error) = mesh.tend()
+            && let Err(error) = mesh.supervise()
         {
             *self = Self::Failed(format!("{error:#}"));
         }
@@ -135,7 +134,7 @@ impl Page {
 
     fn line(&self) -> String {
         match self {
-            Self::Unwanted => String::new(),
+            Self::Disabled => String::new(),
             Self::Starting(_) => "The page is starting.".to_owned(),
             Self::Running(mesh) => {
                 let metrics = if mesh.metrics.is_empty() { String::new() } else { format!("\n{}", mesh.metrics) };
@@ -154,14 +153,14 @@ impl Page {
     async fn stop(self) {
         match self {
             Self::Running(mesh) => mesh.stop().await,
-            // Its processes end with the task.
+            // Aborting the task stops its processes.
             Self::Starting(start) => start.abort(),
-            Self::Unwanted | Self::Failed(_) => {}
+            Self::Disabled | Self::Failed(_) => {}
         }
     }
 }
 
-/// A terminal shows the newest report; a file or a pipe gets a line for what is new and what is over.
+/// Redraws the report on a terminal. For a file or pipe, prints one line for each new or resolved problem.
 #[derive(Default)]
 struct Screen {
     shown: String,
@@ -175,7 +174,7 @@ impl Screen {
         if out.is_terminal() {
             let text = format!("{}\n{page}\n", report.text(now));
             if text != self.shown {
-                // Home, and clear from there: the scrollback stays as it is.
+                // Move the cursor home and clear the screen, but keep the scrollback.
                 write!(out, "\x1b[H\x1b[2J{text}")?;
                 self.shown = text;
             }

@@ -1,15 +1,15 @@
 //! Finds the Prometheus of a cluster by the labels and names that common installations give its Service.
 
-use crate::prometheus::PrometheusOfCluster;
+use crate::prometheus::PrometheusConnection;
 use picket_adapters::prometheus::Prometheus;
 use picket_kubernetes::{ApiObjects, Kind, Objects, ServiceAddress};
 use serde_json::Value;
 use std::time::Duration;
 
 /// Timeout for the whole search. After it, the components start without a Prometheus.
-const SEARCH: Duration = Duration::from_secs(15);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of Services that the search queries.
-const ASKED_MAX: usize = 5;
+const CANDIDATES_MAX: usize = 5;
 /// Labels that the Prometheus Operator, the Helm charts and kube-prometheus set.
 const LABELS: [(&str, &str); 4] = [
     ("operated-prometheus", "true"),
@@ -30,14 +30,14 @@ pub struct Search {
     /// The URL of the server, if one was found.
     pub url: Option<String>,
     /// A message for the user: the result, and how to turn the server off or name another one.
-    pub said: String,
+    pub message: String,
 }
 
 /// Searches for a server that answers. Returns a `Search` without a URL if the search fails.
 pub async fn find(objects: ApiObjects, namespaces: &[String]) -> Search {
-    tokio::time::timeout(SEARCH, search(objects, namespaces)).await.unwrap_or_else(|_| Search {
+    tokio::time::timeout(SEARCH_TIMEOUT, search(objects, namespaces)).await.unwrap_or_else(|_| Search {
         url: None,
-        said: format!("The search for a Prometheus took longer than {} s and was ended; name it with --prometheus URL.", SEARCH.as_secs()),
+        message: format!("The search for a Prometheus took longer than {} s and was ended; name it with --prometheus URL.", SEARCH_TIMEOUT.as_secs()),
     })
 }
 
@@ -52,7 +52,7 @@ async fn search(objects: ApiObjects, namespaces: &[String]) -> Search {
     let mut without_state = None;
     let mut refused = None;
     for at in candidates(&services) {
-        let server = Prometheus::new(PrometheusOfCluster::Service(Box::new(objects.clone()), at.clone()));
+        let server = Prometheus::new(PrometheusConnection::Service(Box::new(objects.clone()), at.clone()));
         match server.at(QUERY, None).await {
             Ok(series) if series.iter().any(|one| one.labels.get("__name__").is_some_and(|name| name == "kube_node_info")) => {
                 return found(&at);
@@ -66,15 +66,15 @@ async fn search(objects: ApiObjects, namespaces: &[String]) -> Search {
         (Some(at), _) => found(&at),
         (None, Some((at, error))) => Search {
             url: None,
-            said: format!("{at} looks like a Prometheus and cannot be read ({error}); name one with --prometheus URL."),
+            message: format!("{at} looks like a Prometheus and cannot be read ({error}); name one with --prometheus URL."),
         },
         (None, None) => Search::default(),
     }
 }
 
 fn found(at: &ServiceAddress) -> Search {
-    let said = format!("Metrics come from the Prometheus at {at}, through the API server (--prometheus off leaves it out)");
-    Search { url: Some(at.to_string()), said }
+    let message = format!("Metrics come from the Prometheus at {at}, through the API server (--prometheus off leaves it out)");
+    Search { url: Some(at.to_string()), message }
 }
 
 /// Returns the Services that may be a Prometheus, the most likely first. Excludes `ExternalName` Services, which point to other
@@ -82,7 +82,7 @@ fn found(at: &ServiceAddress) -> Search {
 fn candidates(services: &[Value]) -> Vec<ServiceAddress> {
     let mut ranked: Vec<_> = services.iter().filter_map(|service| Some((rank(service)?, address(service)?))).collect();
     ranked.sort_by_key(|(rank, at)| (*rank, at.to_string()));
-    ranked.into_iter().map(|(_, at)| at).take(ASKED_MAX).collect()
+    ranked.into_iter().map(|(_, at)| at).take(CANDIDATES_MAX).collect()
 }
 
 fn rank(service: &Value) -> Option<usize> {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn only_services_with_known_labels_or_names_are_asked() {
+    fn selects_services_by_label_or_name() {
         let found: Vec<_> = candidates(&all()).iter().map(ToString::to_string).collect();
         let expected = ["prometheus-operated:9090", "stack-prometheus:9090", "prometheus-server:80"];
         assert_eq!(found, expected.map(|service| format!("kubernetes://monitoring/{service}")));
@@ -164,18 +164,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_server_that_knows_the_cluster_is_taken() {
+    async fn prefers_server_with_kube_state_metrics() {
         let found = search_among(|service| Some(if service.starts_with("stack") { "up kube_node_info" } else { "up" })).await;
         assert_eq!(found.url.as_deref(), Some("kubernetes://monitoring/stack-prometheus:9090"));
-        assert!(found.said.contains("--prometheus off"), "{}", found.said);
+        assert!(found.message.contains("--prometheus off"), "{}", found.message);
         let only_targets = search_among(|service| service.starts_with("prometheus-server").then_some("up")).await;
         assert_eq!(only_targets.url.as_deref(), Some("kubernetes://monitoring/prometheus-server:80"));
     }
 
     #[tokio::test]
-    async fn without_a_server_that_answers_there_is_none() {
+    async fn finds_nothing_if_no_server_answers() {
         let away = search_among(|_| None).await;
-        assert!(away.url.is_none() && away.said.contains("no endpoints available"), "{}", away.said);
+        assert!(away.url.is_none() && away.message.contains("no endpoints available"), "{}", away.message);
         assert_eq!(search_among(|_| Some("")).await, Search::default());
     }
 }

@@ -1,13 +1,13 @@
-//! What `picket up` shows.
+//! The report that `picket up` prints.
 
-use super::cluster::Followed;
+use super::cluster::WatchedCluster;
 use picket_core::time::Timestamp;
-use picket_inventory::{Impact, Kind, Listed, Workload};
+use picket_inventory::{Impact, Kind, ListedProblem, Workload};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-/// The state of a cluster, for people and for machines.
+/// The state of a cluster, printed as text or JSON.
 #[derive(Serialize)]
 pub struct Report<'a> {
     context: &'a str,
@@ -15,7 +15,7 @@ pub struct Report<'a> {
     /// Workloads with every pod ready.
     ready: usize,
     problems: Vec<Entry<'a>>,
-    /// What the credentials do not allow to be read.
+    /// Kinds of objects that the credentials cannot list.
     not_visible: Vec<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     out_of_date_because: Option<&'a str>,
@@ -24,15 +24,15 @@ pub struct Report<'a> {
 #[derive(Serialize)]
 struct Entry<'a> {
     #[serde(flatten)]
-    listed: &'a Listed,
-    /// Of the container that ended.
+    listed: &'a ListedProblem,
+    /// The last log lines of the terminated container.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     last_lines: &'a [String],
 }
 
 impl<'a> Report<'a> {
-    /// Of a cluster as it was last looked at.
-    pub fn new(context: &'a str, cluster: &'a Followed) -> Self {
+    /// Creates a report from the cluster's last refresh.
+    pub fn new(context: &'a str, cluster: &'a WatchedCluster) -> Self {
         let workloads = cluster.view.inventory.workloads();
         let is_ready = |workload: &&Workload| workload.ready >= workload.desired;
         Self {
@@ -50,13 +50,13 @@ impl<'a> Report<'a> {
         }
     }
 
-    /// One line for each problem, which stays the same while the problem does.
+    /// Returns one line per problem. The line is stable for as long as the problem lasts.
     pub fn headlines(&self) -> BTreeSet<String> {
         let line = |entry: &Entry<'_>| format!("{} {}", entry.listed.problem.workload, entry.listed.problem.reason);
         self.problems.iter().map(line).collect()
     }
 
-    /// As a terminal shows it.
+    /// Formats the report for a terminal.
     pub fn text(&self, now: Timestamp) -> String {
         let mut text = String::new();
         // Writing to a string cannot fail.
@@ -80,7 +80,7 @@ impl<'a> Report<'a> {
                 Impact::Degraded => "DEGRADED",
                 Impact::AtRisk => "AT RISK ",
             };
-            writeln!(text, "\n{impact}  {}  {}  for {}", problem.workload, problem.reason, length(now.since_ms(problem.since)))?;
+            writeln!(text, "\n{impact}  {}  {}  for {}", problem.workload, problem.reason, format_duration(now.since_ms(problem.since)))?;
             writeln!(text, "          {}", problem.summary)?;
             for evidence in &problem.evidence {
                 writeln!(text, "          {evidence}")?;
@@ -91,14 +91,14 @@ impl<'a> Report<'a> {
             writeln!(text, "       -> {}", problem.next_step)?;
         }
         if !self.not_visible.is_empty() {
-            writeln!(text, "\nThese credentials may not list {}: trouble that only shows there is missing.", self.not_visible.join(", "))?;
+            writeln!(text, "\nThese credentials may not list {}, so related problems are not shown.", self.not_visible.join(", "))?;
         }
         Ok(())
     }
 }
 
-/// A length of time in its largest unit.
-fn length(ms: i64) -> String {
+/// Formats a duration in the largest suitable unit.
+fn format_duration(ms: i64) -> String {
     match ms.max(0) / 1000 {
         seconds @ ..120 => format!("{seconds} s"),
         seconds @ ..7200 => format!("{} min", seconds / 60),

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 /// 2026-01-05T09:00:00Z.
 const NOW: Timestamp = Timestamp(1_767_603_600_000);
 
-/// A pod of its own in the namespace `lab`, with one container.
+/// Returns a standalone pod with one container in the namespace `lab`.
 fn pod(name: &str, container: Value, is_ready: bool) -> Value {
     let ready = if is_ready { "True" } else { "False" };
     json!({
@@ -24,7 +24,7 @@ fn pod(name: &str, container: Value, is_ready: bool) -> Value {
     })
 }
 
-async fn followed(namespaces: &[String], token: &str) -> Followed {
+async fn followed(namespaces: &[String], token: &str) -> WatchedCluster {
     let mut cluster = SimCluster::new("east", 1, NOW, SimParameters::default());
     let healthy = json!({"name": "app", "ready": true, "state": {"running": {"startedAt": "2026-01-05T08:00:00Z"}}});
     let crashing = json!({"name": "app", "ready": false, "restartCount": 7, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
@@ -33,14 +33,14 @@ async fn followed(namespaces: &[String], token: &str) -> Followed {
     cluster.store.create(pod("broken", crashing, false)).unwrap();
     let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
     let router = router_with_admin(Arc::new(Mutex::new(cluster)), tokens, "admin".into());
-    let mut followed = Followed::start(ApiObjects::new(client_from_router(router, token), 5000), namespaces);
-    followed.read_whole().await.unwrap();
-    followed.look(NOW).await;
+    let mut followed = WatchedCluster::start(ApiObjects::new(client_from_router(router, token), 5000), namespaces);
+    followed.wait_for_sync().await.unwrap();
+    followed.refresh(NOW).await;
     followed
 }
 
 #[tokio::test]
-async fn what_is_broken_is_reported_with_its_reason() {
+async fn reports_problem_with_reason() {
     let cluster = followed(&["lab".to_owned()], "admin").await;
     let report = Report::new("test", &cluster);
     let json = serde_json::to_value(&report).unwrap();
@@ -58,7 +58,7 @@ async fn what_is_broken_is_reported_with_its_reason() {
 }
 
 #[tokio::test]
-async fn what_the_credentials_hide_is_named() {
+async fn reports_inaccessible_kinds() {
     let mut cluster = followed(&[], "reads").await;
     cluster.view.take(Update::Access { kind: Kind::Node, namespace: None, access: Access::Refused });
     assert!(cluster.view.is_complete(&Inventory::KINDS, 0));

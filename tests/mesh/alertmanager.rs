@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// Allows for a slow machine. The whole test takes about seventy seconds.
-const WITHIN: Duration = Duration::from_secs(100);
+const TIMEOUT: Duration = Duration::from_secs(100);
 
 struct Alertmanager {
     folder: tempfile::TempDir,
@@ -56,7 +56,7 @@ impl Alertmanager {
     }
 
     /// Sends the alert, as Prometheus does repeatedly. Returns `None` while Alertmanager is not listening.
-    async fn tell(&self, starts_at: &str, ends_at: &str) -> Option<()> {
+    async fn send_alert(&self, starts_at: &str, ends_at: &str) -> Option<()> {
         let labels = json!({ "alertname": "HighErrorRate", "severity": "critical", "namespace": "shop", "deployment": "cart" });
         let alert = json!({ "labels": labels, "annotations": { "summary": "a tenth of all orders fails" }, "startsAt": starts_at, "endsAt": ends_at });
         let url = format!("http://127.0.0.1:{}/api/v2/alerts", self.port);
@@ -74,8 +74,8 @@ impl Drop for Alertmanager {
 }
 
 fn time(offset: &str) -> String {
-    let said = Command::new("date").args(["-u", "-d", offset, "+%Y-%m-%dT%H:%M:%SZ"]).output().unwrap();
-    String::from_utf8(said.stdout).unwrap().trim().to_owned()
+    let printed = Command::new("date").args(["-u", "-d", offset, "+%Y-%m-%dT%H:%M:%SZ"]).output().unwrap();
+    String::from_utf8(printed.stdout).unwrap().trim().to_owned()
 }
 
 /// Returns the ids of the incidents with this status on the alert's workload.
@@ -85,27 +85,27 @@ fn on_cart(run: &UpRun, status: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alert_keeps_its_incident_through_restarts_of_both_sides() {
+async fn alert_incident_survives_restarts() {
     let run = UpRun::start(Vec::new()).await;
-    let config = run.until("the gateway runs", WITHIN, async || run.process("gateway").and(run.config())).await;
+    let config = run.until("the gateway runs", TIMEOUT, async || run.process("gateway").and(run.config())).await;
     let mut alertmanager = Alertmanager::start(&config.mesh.otlp_http_listen, &config.mesh.clusters[0].ingest_token_file);
     let (starts, ends) = (time("now"), time("+10 minutes"));
-    run.until("the alert is taken", WITHIN, async || alertmanager.tell(&starts, &ends).await).await;
+    run.until("the alert is taken", TIMEOUT, async || alertmanager.send_alert(&starts, &ends).await).await;
     let open = async || Some(on_cart(&run, "open")).filter(|ids| !ids.is_empty());
-    let first = run.until("the alert opens an incident", WITHIN, open).await;
+    let first = run.until("the alert opens an incident", TIMEOUT, open).await;
     assert_eq!(first.len(), 1, "{first:?}");
 
     alertmanager.restart();
-    run.until("the alert is taken again", WITHIN, async || alertmanager.tell(&starts, &ends).await).await;
+    run.until("the alert is taken again", TIMEOUT, async || alertmanager.send_alert(&starts, &ends).await).await;
     for part in ["gateway", "agent-sre"] {
         kill(Pid::from_raw(run.process(part).unwrap()), Signal::SIGKILL).unwrap();
     }
     // A new agent assigns new incident ids.
     let again = async || on_cart(&run, "open").into_iter().find(|id| !first.contains(id));
-    let second = run.until("the new agent knows of the alert", WITHIN, again).await;
+    let second = run.until("the new agent knows of the alert", TIMEOUT, again).await;
 
-    alertmanager.tell(&starts, &time("now")).await.unwrap();
+    alertmanager.send_alert(&starts, &time("now")).await.unwrap();
     let is_over = async || on_cart(&run, "resolved").contains(&second).then_some(());
-    run.until("the resolved alert ends the incident", WITHIN, is_over).await;
+    run.until("the resolved alert ends the incident", TIMEOUT, is_over).await;
     assert_eq!(on_cart(&run, "open").iter().filter(|id| !first.contains(id)).count(), 0, "it was opened once");
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_real_incident_is_watched_and_stop_holds() {
+async fn shows_incident_and_applies_stop() {
     let run = DemoRun::start("one-oom", 31);
     let operator = run.operator().await;
     // Set PICKET_PICTURES to a folder to keep the screenshots.
@@ -21,7 +21,7 @@ async fn a_real_incident_is_watched_and_stop_holds() {
         "{}\n{}\n{}",
         String::from_utf8_lossy(&watched.stdout),
         String::from_utf8_lossy(&watched.stderr),
-        run.said()
+        run.output_text()
     );
     assert!(out.metadata().is_ok_and(|m| m.len() > 10_000), "no picture at {}", out.display());
     let status = operator.status().await.unwrap();

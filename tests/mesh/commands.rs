@@ -22,13 +22,13 @@ fn error(out: &Output) -> String {
 }
 
 #[test]
-fn the_reference_configuration_loads_as_it_stands() {
+fn reference_configuration_is_valid() {
     let out = picket().args(["config", "validate"]).arg(reference()).output().unwrap();
     assert!(out.status.success(), "{}", error(&out));
 }
 
 #[test]
-fn what_contradicts_an_invariant_is_refused_with_line_and_reason() {
+fn rejects_config_that_violates_invariant() {
     let text = std::fs::read_to_string(reference()).unwrap();
     for (right, wrong, key) in [
         ("auto_rollback_on_degradation: true", "auto_rollback_on_degradation: false", "auto_rollback_on_degradation"),
@@ -39,15 +39,15 @@ fn what_contradicts_an_invariant_is_refused_with_line_and_reason() {
     ] {
         assert!(text.contains(right));
         let out = validate(&text.replace(right, wrong));
-        let said = error(&out);
+        let printed = error(&out);
         assert_eq!(out.status.code(), Some(1), "{wrong}");
         let expected = text.lines().position(|l| l.contains(right)).unwrap() + 1;
-        assert!(said.contains(key) && said.contains(&format!(":{expected}:")), "{wrong}: {said}");
+        assert!(printed.contains(key) && printed.contains(&format!(":{expected}:")), "{wrong}: {printed}");
     }
 }
 
 #[test]
-fn an_unknown_key_is_named_with_its_line_and_the_nearest_known_one() {
+fn unknown_key_reports_line_and_suggestion() {
     let text = std::fs::read_to_string(reference()).unwrap().replace("idempotency", "idempotencey");
     let out = validate(&text);
     assert_eq!(out.status.code(), Some(1));
@@ -64,7 +64,7 @@ fn bad_usage_exits_with_two_and_a_missing_file_with_one() {
 }
 
 #[test]
-fn the_knowledge_base_is_searched() {
+fn searches_knowledge_base() {
     let out = picket().args(["kb", "search", "--json", "--top", "3", "container", "killed", "for", "memory"]).output().unwrap();
     assert!(out.status.success(), "{}", error(&out));
     let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
@@ -74,7 +74,7 @@ fn the_knowledge_base_is_searched() {
 
 /// Checks without a container engine that the compose file and the binary fit together.
 #[test]
-fn the_compose_file_runs_roles_that_picket_knows_on_a_configuration_that_loads() {
+fn compose_file_matches_binary() {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy");
     let out = picket().args(["config", "validate"]).arg(deploy.join("picket.yaml")).output().unwrap();
     assert!(out.status.success(), "{}", error(&out));
@@ -110,7 +110,7 @@ fn the_compose_file_runs_roles_that_picket_knows_on_a_configuration_that_loads()
 }
 
 #[test]
-fn a_scenario_that_does_not_exist_is_bad_usage_and_the_message_names_those_that_do() {
+fn unknown_scenario_lists_valid_ones() {
     for command in [&["demo"][..], &["eval", "scenarios"]] {
         let out = picket().args(command).args(["--scenario", "chaos"]).output().unwrap();
         assert_eq!(out.status.code(), Some(2));
@@ -119,7 +119,7 @@ fn a_scenario_that_does_not_exist_is_bad_usage_and_the_message_names_those_that_
 }
 
 #[test]
-fn commands_of_the_lab_are_listed_and_explain_their_options() {
+fn lab_commands_have_help() {
     let listed = picket().arg("--help").output().unwrap();
     let listed = String::from_utf8_lossy(&listed.stdout);
     for command in ["demo", "eval", "bench", "sim"] {
@@ -127,13 +127,13 @@ fn commands_of_the_lab_are_listed_and_explain_their_options() {
     }
     for args in [["demo", "--help"], ["help", "demo"]] {
         let out = picket().args(args).output().unwrap();
-        let said = String::from_utf8_lossy(&out.stdout);
-        assert!(said.contains("Usage: picket demo") && said.contains("--scenario"), "{args:?}: {said}{}", error(&out));
+        let printed = String::from_utf8_lossy(&out.stdout);
+        assert!(printed.contains("Usage: picket demo") && printed.contains("--scenario"), "{args:?}: {printed}{}", error(&out));
     }
 }
 
 #[test]
-fn without_the_program_of_the_lab_its_commands_say_how_to_get_it() {
+fn missing_lab_binary_prints_install_hint() {
     let program = PathBuf::from(picket().get_program());
     let folder = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
     let alone = folder.path().join("picket");
@@ -144,7 +144,7 @@ fn without_the_program_of_the_lab_its_commands_say_how_to_get_it() {
 }
 
 #[test]
-fn the_doctor_names_what_does_not_answer_and_what_to_do() {
+fn doctor_reports_failures_with_advice() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("picket.yaml");
     let nowhere = free_port();
@@ -162,12 +162,12 @@ fn the_doctor_names_what_does_not_answer_and_what_to_do() {
         assert!(check["status"] == "failed" && check["advice"].as_str().unwrap().contains(advice), "{check:#}");
     }
     let out = picket().arg("--config").arg(&file).arg("doctor").output().unwrap();
-    let said = String::from_utf8_lossy(&out.stdout).into_owned();
-    assert!(said.contains("FAILED") && said.contains("What to do:"), "{said}");
+    let printed = String::from_utf8_lossy(&out.stdout).into_owned();
+    assert!(printed.contains("FAILED") && printed.contains("What to do:"), "{printed}");
 }
 
 #[test]
-fn output_that_is_not_read_to_its_end_is_no_error() {
+fn closed_pipe_is_not_an_error() {
     let mut child = picket().arg("openapi").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
     let out = child.wait_with_output().unwrap();
@@ -184,7 +184,7 @@ fn on_case(args: &[&str], case: &str) -> Output {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn a_freeze_that_would_hold_nowhere_or_in_local_time_is_refused_with_its_line() {
+fn rejects_invalid_freeze_with_line() {
     for (case, named) in [
         ("08-freeze-for-an-empty-namespace/policy.yaml", &["line 7: `namespace`"][..]),
         ("09-freeze-in-local-time/policy.yaml", &["line 7: `timezone`", "line 7: `from`", "in UTC"]),
@@ -197,10 +197,10 @@ fn a_freeze_that_would_hold_nowhere_or_in_local_time_is_refused_with_its_line() 
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn policies_and_rules_are_read_however_an_editor_saved_them() {
+fn reads_policies_and_rules_in_any_encoding() {
     for (case, shown) in [
         ("18-policy-saved-by-powershell/policy.json", "a policy with 0 caps"),
-        ("20-rules-saved-with-a-mark/sre.cedar", "1 rules that fit: may-act"),
+        ("20-rules-saved-with-a-mark/sre.cedar", "1 valid rules: may-act"),
     ] {
         let out = on_case(&["policy", "check"], case);
         assert!(String::from_utf8_lossy(&out.stdout).contains(shown), "{case}: {}", error(&out));
@@ -209,8 +209,8 @@ fn policies_and_rules_are_read_however_an_editor_saved_them() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn a_table_of_a_spreadsheet_is_played() {
-    let _alone = crate::run::alone();
+fn replays_spreadsheet_export() {
+    let _mesh_guard = crate::run::lock_mesh();
     let out = on_case(&["replay", "--json"], "15-measurements-from-a-spreadsheet/queue.csv");
     let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap_or_else(|_| panic!("{}", error(&out)));
     assert_eq!((&found["recordings"], &found["points"]), (&1.into(), &2.into()), "{found}");

@@ -1,6 +1,6 @@
 //! Tests the coordinator's commands with real nodes and a real CA.
 
-use crate::run::{alone, free_port, picket};
+use crate::run::{lock_mesh, free_port, picket};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -90,24 +90,24 @@ fn run(config: &Path, args: &[&str]) -> Output {
     picket().arg("--config").arg(config).args(args).output().unwrap()
 }
 
-fn says(config: &Path, args: &[&str]) -> String {
+fn stdout_of(config: &Path, args: &[&str]) -> String {
     let out = run(config, args);
     assert!(out.status.success(), "{args:?}: {}", error(&out));
     String::from_utf8(out.stdout).unwrap()
 }
 
 fn json(config: &Path, args: &[&str]) -> Value {
-    let said = says(config, args);
-    serde_json::from_str(&said).unwrap_or_else(|e| panic!("{args:?}: {e}: {said}"))
+    let printed = stdout_of(config, args);
+    serde_json::from_str(&printed).unwrap_or_else(|e| panic!("{args:?}: {e}: {printed}"))
 }
 
 /// Returns the error message of a command that must fail.
 fn refused(config: &Path, args: &[&str]) -> String {
     let out = run(config, args);
     assert_eq!(out.status.code(), Some(1), "{args:?}: {}", String::from_utf8_lossy(&out.stdout));
-    let said = error(&out);
-    assert_eq!(said.lines().filter(|l| l.starts_with("picket: ")).count(), 1, "one line: {said}");
-    said
+    let printed = error(&out);
+    assert_eq!(printed.lines().filter(|l| l.starts_with("picket: ")).count(), 1, "one line: {printed}");
+    printed
 }
 
 fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
@@ -131,8 +131,8 @@ fn token(held: &Value, scope: &str) -> u64 {
 }
 
 #[test]
-fn a_group_is_changed_governed_backed_up_lost_and_restored_from_the_command_line() {
-    let _alone = alone();
+fn manages_backs_up_and_restores_group() {
+    let _mesh_guard = lock_mesh();
     let mut nodes = Nodes::new();
     let config = nodes.config(&[1, 2, 3]);
     for id in 1..=3 {
@@ -149,7 +149,7 @@ fn a_group_is_changed_governed_backed_up_lost_and_restored_from_the_command_line
     let held = json(&config, &["lease", "acquire", "ext:repository/site", "ns:east/shop", "--ttl", "10m", "--json"]);
     let first = token(&held, "ext:repository/site");
     assert!(refused(&config, &["lease", "acquire", "ns:east/shop"]).contains("is held by"));
-    assert!(refused(&config, &["lease", "queue", "ns:east/shop", "--timeout", "1s"]).contains("still before this one"));
+    assert!(refused(&config, &["lease", "queue", "ns:east/shop", "--timeout", "1s"]).contains("requests ahead"));
     json(&config, &["lease", "renew", "ext:repository/site", "--token", &first.to_string(), "--ttl", "20m", "--json"]);
     assert!(refused(&config, &["lease", "release", "ns:east/shop", "--token", "0"]).contains("does not hold"));
     json(&config, &["lease", "release", "ext:repository/site", "--token", &first.to_string(), "--json"]);
@@ -159,7 +159,7 @@ fn a_group_is_changed_governed_backed_up_lost_and_restored_from_the_command_line
     assert!(second > first);
 
     // A policy can be shown, checked and set, but not overwritten if it has changed meanwhile.
-    let shown = says(&config, &["policy", "show"]);
+    let shown = stdout_of(&config, &["policy", "show"]);
     let mut policy: Value = serde_json::from_str(&shown).unwrap();
     policy["caps"] = serde_json::json!([{ "namespace": "pay", "at_most": "observe" }]);
     let file = nodes.path("policy.json");
@@ -191,7 +191,7 @@ fn a_group_is_changed_governed_backed_up_lost_and_restored_from_the_command_line
     assert!(refused(&later, &["member", "add", "3", &at]).contains("never used twice"));
     let view = json(&later, &["member", "transfer", "4", "--json"]);
     assert_eq!(view["leader"], 4);
-    let listed = says(&later, &["member", "ls"]);
+    let listed = stdout_of(&later, &["member", "ls"]);
     assert!(
         listed.contains("leader") && listed.contains("human:operator") && listed.contains("removed, never to be used again: 3"),
         "{listed}"
@@ -217,8 +217,8 @@ fn a_group_is_changed_governed_backed_up_lost_and_restored_from_the_command_line
     let key_before = std::fs::read_to_string(pki.join("permit-verify.pub")).unwrap();
     let damaged = nodes.path("damaged.backup");
     std::fs::write(&damaged, &std::fs::read(backup).unwrap()[..1000]).unwrap();
-    let said = refused(&restored, &["restore", damaged.to_str().unwrap(), "--id", "5"]);
-    assert!(said.contains("damaged at byte") && said.contains("use another backup"), "{said}");
+    let printed = refused(&restored, &["restore", damaged.to_str().unwrap(), "--id", "5"]);
+    assert!(printed.contains("damaged at byte") && printed.contains("use another backup"), "{printed}");
     let foreign = refused(&restored, &["restore", file, "--id", "5"]);
     assert!(foreign.contains("is no backup"), "{foreign}");
     let founded = json(&restored, &["restore", backup, "--id", "5", "--json"]);
@@ -231,7 +231,7 @@ fn a_group_is_changed_governed_backed_up_lost_and_restored_from_the_command_line
         serde_json::from_slice::<Value>(&out.stdout).ok()
     });
     assert_eq!(status["restore_epoch"], 1);
-    assert!(says(&restored, &["restore", "status"]).contains("restored by human:operator"));
+    assert!(stdout_of(&restored, &["restore", "status"]).contains("restored by human:operator"));
     assert!(refused(&restored, &["resume"]).contains("lost life"), "the wait is not over");
     assert!(refused(&restored, &["restore", "waive", "east", "--why", "lost"]).contains("not known"), "no actuator ever registered");
     assert!(refused(&restored, &["lease", "acquire", "ext:repository/new"]).contains("restored from a backup"));

@@ -1,26 +1,24 @@
 //! Runs the demo like a user, with random seeds.
 //!
-//! Every run must keep all invariants. The promises about detection, diagnosis and repair also
-//! depend on chance: a p95 over sixteen incidents is the worst of them. So one run may miss them,
-//! but then a second run must keep them.
+//! Every run must satisfy all invariants. The targets for detection, diagnosis and repair also depend on chance, because the p95 of sixteen incidents is their maximum. If one run misses them, a second run must meet them.
 
-use crate::run::{alone, free_port, picket};
+use crate::run::{lock_mesh, free_port, picket};
 
 /// Maximum number of runs until the test fails.
-const DRAWS: usize = 2;
+const RUNS_MAX: usize = 2;
 
 /// The test takes about three and a half minutes per run, and no other mesh runs meanwhile.
 #[test]
-fn the_demo_keeps_its_promises() {
-    let _alone = alone();
-    for draw in 1..=DRAWS {
+fn demo_meets_its_targets() {
+    let _mesh_guard = lock_mesh();
+    for draw in 1..=RUNS_MAX {
         let missed = missed(&run_demo());
         if missed.is_empty() {
             return;
         }
         println!("draw {draw} missed: {}", missed.join("; "));
     }
-    panic!("{DRAWS} draws in a row missed what the demo promises");
+    panic!("{RUNS_MAX} draws in a row missed what the demo promises");
 }
 
 /// Runs the demo, checks the invariants and returns the report.
@@ -34,9 +32,9 @@ fn run_demo() -> serde_json::Value {
         .arg(folder.path().join("run"))
         .output()
         .unwrap();
-    let said = format!("{}\n{}", String::from_utf8_lossy(&out.stdout), String::from_utf8_lossy(&out.stderr));
-    println!("{said}");
-    assert!(out.status.success(), "{said}");
+    let printed = format!("{}\n{}", String::from_utf8_lossy(&out.stdout), String::from_utf8_lossy(&out.stderr));
+    println!("{printed}");
+    assert!(out.status.success(), "{printed}");
     let report: serde_json::Value = serde_json::from_slice(&std::fs::read(&json).unwrap()).unwrap();
     let violations = report["violations"].as_object().expect("violations by invariant");
     assert_eq!(violations.len(), 13);
@@ -44,7 +42,7 @@ fn run_demo() -> serde_json::Value {
     report
 }
 
-/// Returns the promises that the run did not keep.
+/// Returns the targets that the run missed.
 fn missed(report: &serde_json::Value) -> Vec<String> {
     // JSON has no infinity, so an infinite p95 is `null`.
     let number = |key: &str| report[key].as_f64().unwrap_or(f64::INFINITY);

@@ -11,17 +11,17 @@ use std::time::Duration;
 /// Maximum number of runs until the test fails. If the object's status changes between the claim
 /// and the write, the write is rejected. That is correct and had no effect,
 /// but such a run does not test the killed process.
-const DRAWS: u64 = 3;
+const RUNS_MAX: u64 = 3;
 
 /// Runs an OOM kill until its action has ended. `victim` names the process to kill once the action
 /// is permitted. The mesh keeps running afterwards.
 async fn survive(seed: u64, victim: impl AsyncFn(&DemoRun) -> String) -> DemoRun {
-    for draw in 0..DRAWS {
+    for draw in 0..RUNS_MAX {
         if let Some(run) = survived(seed + 100 * draw, &victim).await {
             return run;
         }
     }
-    panic!("{DRAWS} writes in a row were turned away");
+    panic!("{RUNS_MAX} writes in a row were turned away");
 }
 
 /// Returns the run after its action has settled, or `None` if the action's write was rejected.
@@ -38,12 +38,12 @@ async fn survived(seed: u64, victim: &impl AsyncFn(&DemoRun) -> String) -> Optio
     let ended = run
         .until("the act ends", Duration::from_secs(120), async || run.act(&operator).await.filter(|e| e.state.is_terminal() || e.paging))
         .await;
-    assert_eq!(ended.id, permitted.id, "{victim} was killed: no second act\n{}", run.said());
+    assert_eq!(ended.id, permitted.id, "{victim} was killed: no second act\n{}", run.output_text());
     if let (EntryState::Failed, Some(Report::NoEffect { why })) = (ended.state, &ended.report) {
         println!("seed {seed}: {why}");
         return None;
     }
-    assert_eq!(ended.state, EntryState::Settled, "{victim} was killed\n{}\n{ended:#?}", run.said());
+    assert_eq!(ended.state, EntryState::Settled, "{victim} was killed\n{}\n{ended:#?}", run.output_text());
 
     let acts = operator.entries(100).await.unwrap();
     let applied = acts.iter().filter(|e| matches!(e.report, Some(Report::Applied { .. }))).count();
@@ -69,17 +69,17 @@ async fn survived(seed: u64, victim: &impl AsyncFn(&DemoRun) -> String) -> Optio
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_the_agent() {
+async fn survives_agent_crash() {
     survive(21, async |_| "agent-sre".to_owned()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_the_observer() {
+async fn survives_observer_crash() {
     survive(22, async |run| format!("observer-{}", cluster_of(run).await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_the_actuator() {
+async fn survives_actuator_crash() {
     let run = survive(23, async |run| format!("actuator-{}", cluster_of(run).await)).await;
     stop_raises_the_fences(&run).await;
 }
@@ -91,8 +91,8 @@ async fn stop_raises_the_fences(run: &DemoRun) {
     let service = run.act(&operator).await.expect("an act was permitted").work.action().service.clone();
     run.kill_nine(&format!("actuator-{}", service.cluster));
     let stopped = run.command(&["stop"]);
-    let said = String::from_utf8_lossy(&stopped.stdout).into_owned();
-    assert!(stopped.status.success() && said.ends_with("stopped\n"), "{said}\n{}", run.said());
+    let printed = String::from_utf8_lossy(&stopped.stdout).into_owned();
+    assert!(stopped.status.success() && printed.ends_with("stopped\n"), "{printed}\n{}", run.output_text());
     let stop = operator.status().await.unwrap().stop;
     assert_eq!((stop.set, stop.stopping, stop.fences_missing.len(), stop.fences_confirmed.len()), (true, false, 0, 2), "{stop:?}");
     let namespace = run.object(service.cluster.as_str(), &format!("/api/v1/namespaces/{}", service.namespace)).await;
@@ -100,7 +100,7 @@ async fn stop_raises_the_fences(run: &DemoRun) {
 }
 
 /// Checks that `picket doctor` reports every part of the configuration as healthy.
-fn the_doctor_finds_it_well(run: &DemoRun) {
+fn assert_doctor_passes(run: &DemoRun) {
     let looked = run.command(&["doctor", "--json"]);
     let report: serde_json::Value = serde_json::from_slice(&looked.stdout).unwrap();
     assert!(looked.status.success() && report["ok"] == true, "{report:#}");
@@ -112,13 +112,13 @@ fn the_doctor_finds_it_well(run: &DemoRun) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_the_gateway() {
+async fn survives_gateway_crash() {
     let run = survive(24, async |_| "gateway".to_owned()).await;
-    the_doctor_finds_it_well(&run);
+    assert_doctor_passes(&run);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_the_coordinators_leader() {
+async fn survives_leader_crash() {
     survive(25, async |run| {
         let operator = run.operator().await;
         let leader = operator.status().await.unwrap().leader.expect("it just permitted an act");
@@ -128,7 +128,7 @@ async fn of_the_coordinators_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_the_bus() {
+async fn survives_bus_crash() {
     survive(26, async |_| "nats-server".to_owned()).await;
 }
 

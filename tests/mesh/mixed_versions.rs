@@ -1,6 +1,6 @@
 //! Tests a rolling upgrade of the coordinator's nodes.
 
-use crate::run::{alone, free_port};
+use crate::run::{lock_mesh, free_port};
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
 use picket_coordinator_simulation::actors::fleet;
@@ -30,7 +30,7 @@ struct Group {
     running: BTreeMap<u64, Child>,
     entries: BTreeSet<EntryId>,
     leases: BTreeMap<Scope, FencingToken>,
-    _alone: MutexGuard<'static, ()>,
+    _mesh_guard: MutexGuard<'static, ()>,
 }
 
 /// The data that all nodes must return identically.
@@ -44,7 +44,7 @@ struct Answers {
 
 impl Group {
     fn new() -> Self {
-        let (alone, folder) = (alone(), tempfile::tempdir().unwrap());
+        let (guard, folder) = (lock_mesh(), tempfile::tempdir().unwrap());
         let everybody: Vec<_> = NODES
             .map(Principal::Node)
             .into_iter()
@@ -56,7 +56,7 @@ impl Group {
         let at = |name: &str| folder.path().join(name).display().to_string();
         let mesh = format!("mesh:\n  pki_dir: {}\n  data_dir: {}\n  coordinators: {{ {} }}\n", at("pki"), at("data"), list.join(", "));
         std::fs::write(at("picket.yaml"), mesh + "timing: { warmup: 1s }\n").unwrap();
-        Self { folder, addresses, running: BTreeMap::new(), entries: BTreeSet::new(), leases: BTreeMap::new(), _alone: alone }
+        Self { folder, addresses, running: BTreeMap::new(), entries: BTreeSet::new(), leases: BTreeMap::new(), _mesh_guard: guard }
     }
 
     fn log(&self, id: u64) -> PathBuf {
@@ -137,7 +137,7 @@ impl Group {
     }
 
     /// Waits until all nodes return the same data from their own state, and checks that nothing is lost.
-    async fn agree(&self) {
+    async fn wait_for_agreement(&self) {
         let answers = eventually("all nodes agree", async || {
             let all = futures::future::try_join_all(NODES.map(|id| self.answers(id))).await.ok()?;
             all.windows(2).all(|pair| pair[0] == pair[1]).then_some(all)
@@ -150,7 +150,7 @@ impl Group {
         assert_eq!(answers.phases[&AgentKind::Sre], Phase::Autonomous);
     }
 
-    async fn lead_by(&self, id: u64) {
+    async fn transfer_leadership(&self, id: u64) {
         let person = self.client(&person(), &NODES);
         let mut attempt = 0;
         eventually("another node leads", async || {
@@ -201,7 +201,7 @@ async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of an earlier release: PICKET_OLD_BINARY=FILE"]
-async fn a_group_is_upgraded_node_by_node_and_loses_nothing() {
+async fn rolling_upgrade_loses_nothing() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let old: OsString = std::env::var_os(OLD).unwrap_or_else(|| panic!("{OLD} names the program of an earlier release"));
     let new = OsStr::new(env!("CARGO_BIN_EXE_picket"));
@@ -212,27 +212,27 @@ async fn a_group_is_upgraded_node_by_node_and_loses_nothing() {
     let grant = Ask::SetPhase { agent: AgentKind::Sre, phase: Phase::Autonomous, stop_epoch: 0, why: "a test".into() };
     assert_eq!(group.submit(&person(), "grant", grant).await, Answer::Done);
     assert!(!group.work(0).await);
-    group.agree().await;
+    group.wait_for_agreement().await;
 
     // While both versions run, each of them leads once.
     group.run(1, new);
-    group.agree().await;
-    group.lead_by(1).await;
+    group.wait_for_agreement().await;
+    group.transfer_leadership(1).await;
     assert!(!group.work(1).await);
-    group.agree().await;
+    group.wait_for_agreement().await;
     group.run(2, new);
-    group.agree().await;
-    group.lead_by(3).await;
+    group.wait_for_agreement().await;
+    group.transfer_leadership(3).await;
     assert!(!group.work(2).await);
-    group.agree().await;
-    group.lead_by(2).await;
+    group.wait_for_agreement().await;
+    group.transfer_leadership(2).await;
     assert!(!group.work(3).await);
-    group.agree().await;
+    group.wait_for_agreement().await;
     let newer_rules = |group: &Group| NODES.iter().any(|id| std::fs::read_to_string(group.log(*id)).unwrap().contains("newer rules"));
     assert!(!newer_rules(&group), "one node does not know them");
 
     group.run(3, new);
     eventually("the newer rules are in force", async || newer_rules(&group).then_some(())).await;
     assert!(group.work(4).await);
-    group.agree().await;
+    group.wait_for_agreement().await;
 }

@@ -4,7 +4,7 @@
 //! The API server and the exporters belong to a simulated cluster. Prometheus is the Debian package, and starts with twelve minutes
 //! of the cluster's history.
 
-use crate::run::{alone, free_port, picket};
+use crate::run::{lock_mesh, free_port, picket};
 use axum::Router;
 use axum::extract::{Path, RawQuery};
 use axum::routing::get;
@@ -26,7 +26,7 @@ const PAST_S: i64 = 720;
 const ONSET_AFTER_S: i64 = 40;
 const SCRAPE_S: i64 = 5;
 /// Time from the start in which every fault must be reported.
-const TOLD_WITHIN: Duration = Duration::from_secs(240);
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The faults, with their services and the symptoms that may reveal them.
 const FAULTS: [(FaultKind, &str, &[&str]); 5] = [
@@ -58,15 +58,15 @@ fn fault((kind, service, _): &(FaultKind, &str, &[&str])) -> FaultPlan {
 }
 
 /// The folder with the test's files, and the lock that prevents concurrent tests.
-struct Place {
+struct TestDir {
     folder: tempfile::TempDir,
-    _alone: MutexGuard<'static, ()>,
+    _mesh_guard: MutexGuard<'static, ()>,
 }
 
 /// Kills its process when it is dropped.
-struct Ended(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Ended {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         _ = self.0.kill();
         _ = self.0.wait();
@@ -119,7 +119,7 @@ fn service_of_prometheus() -> Value {
 }
 
 /// Returns the services whose fault was reported by the SRE agent, which reads only telemetry.
-fn told(config: &std::path::Path) -> Vec<&'static str> {
+fn reported_services(config: &std::path::Path) -> Vec<&'static str> {
     let listed = picket().arg("--config").arg(config).args(["incident", "ls", "--json"]).output().unwrap();
     let incidents: Vec<Value> = serde_json::from_slice(&listed.stdout).unwrap_or_default();
     let anomalies: Vec<_> = incidents
@@ -136,13 +136,13 @@ fn told(config: &std::path::Path) -> Vec<&'static str> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(not(has_prometheus), ignore = "Debian's package `prometheus` is not installed")]
-async fn faults_are_told_from_a_prometheus_that_is_found() {
+async fn detects_faults_through_discovered_prometheus() {
     _ = rustls::crypto::ring::default_provider().install_default();
-    let place = Place { folder: tempfile::tempdir().unwrap(), _alone: alone() };
+    let place = TestDir { folder: tempfile::tempdir().unwrap(), _mesh_guard: lock_mesh() };
     let folder = &place.folder;
     let file = |name: &str| folder.path().join(name);
     let log = |name: &str| std::fs::File::create(folder.path().join(name)).unwrap();
-    let said = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap_or_default();
+    let output_text = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap_or_default();
 
     let start = Timestamp(now().0 / 5_000 * 5_000);
     let plans = FAULTS.map(|planned| fault(&planned));
@@ -173,7 +173,7 @@ async fn faults_are_told_from_a_prometheus_that_is_found() {
         .stdout(log("prometheus"))
         .stderr(log("prometheus.err"))
         .spawn();
-    let _prometheus = Ended(prometheus.unwrap());
+    let _prometheus = KillOnDrop(prometheus.unwrap());
 
     let api = serve(api_server(&cluster, port)).await;
     let kubeconfig = json!({
@@ -188,7 +188,7 @@ async fn faults_are_told_from_a_prometheus_that_is_found() {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let begun = Instant::now();
     while !client.get(&ready).send().await.is_ok_and(|answer| answer.status().is_success()) {
-        assert!(begun.elapsed() < Duration::from_secs(60), "{}", said("prometheus.err"));
+        assert!(begun.elapsed() < Duration::from_secs(60), "{}", output_text("prometheus.err"));
         beat.tick().await;
     }
     let mut up = picket()
@@ -208,16 +208,16 @@ async fn faults_are_told_from_a_prometheus_that_is_found() {
     let mut after_s = BTreeMap::new();
     while after_s.len() < FAULTS.len() {
         beat.tick().await;
-        for service in told(&config) {
+        for service in reported_services(&config) {
             after_s.entry(service).or_insert_with(|| now().since_ms(onset) / 1_000);
         }
         let has_ended = up.try_wait().unwrap().is_some();
-        let logs = || ["observer", "agent-sre"].map(|part| said(&format!("state/picket/up/lab/logs/{part}"))).join("\n");
-        assert!(begun.elapsed() < TOLD_WITHIN && !has_ended, "told: {after_s:?}\n{}\n{}\n{}", said("out"), said("err"), logs());
+        let logs = || ["observer", "agent-sre"].map(|part| output_text(&format!("state/picket/up/lab/logs/{part}"))).join("\n");
+        assert!(begun.elapsed() < DETECTION_TIMEOUT && !has_ended, "told: {after_s:?}\n{}\n{}\n{}", output_text("out"), output_text("err"), logs());
     }
     println!("seconds from the onset of a fault to its incident: {after_s:?}");
     drop(up.stdin.take());
     up.wait().unwrap();
-    assert!(said("err").contains("kubernetes://monitoring/prometheus-operated:9090"), "{}", said("err"));
+    assert!(output_text("err").contains("kubernetes://monitoring/prometheus-operated:9090"), "{}", output_text("err"));
     assert!(after_s.values().all(|after_s| *after_s >= 0), "told before it began: {after_s:?}");
 }

@@ -1,7 +1,7 @@
 //! Replays recorded public telemetry through the real gateway and bus. The tests are skipped
 //! if the data are missing.
 
-use crate::run::{alone, picket};
+use crate::run::{lock_mesh, picket};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -11,7 +11,7 @@ fn replay(set: &str) {
         println!("skipped: {} is not there", data.display());
         return;
     }
-    let _alone = alone();
+    let _mesh_guard = lock_mesh();
     let out = picket().arg("replay").arg(&data).args(["--speed", "200000", "--seconds", "15", "--json"]).output().unwrap();
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
@@ -21,8 +21,8 @@ fn replay(set: &str) {
 
 /// Replays a file written by the Collector's file exporter.
 #[test]
-fn stored_requests_play_and_a_damaged_line_is_named() {
-    let _alone = alone();
+fn replays_otlp_file_and_reports_damaged_line() {
+    let _mesh_guard = lock_mesh();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("export.jsonl");
     let request = |second: u64, value: u64| {
@@ -38,9 +38,9 @@ fn stored_requests_play_and_a_damaged_line_is_named() {
     let found: Value = serde_json::from_slice(&out.stdout).unwrap();
     assert_eq!((&found["recordings"], &found["moments"], &found["points"]), (&1.into(), &2.into(), &2.into()));
     std::fs::write(&file, format!("{}\n{}\n", request(0, 7), &request(60, 8)[..40])).unwrap();
-    let said = play();
-    assert!(!said.status.success());
-    assert!(String::from_utf8_lossy(&said.stderr).contains("export.jsonl, line 2: "), "{}", String::from_utf8_lossy(&said.stderr));
+    let printed = play();
+    assert!(!printed.status.success());
+    assert!(String::from_utf8_lossy(&printed.stderr).contains("export.jsonl, line 2: "), "{}", String::from_utf8_lossy(&printed.stderr));
 }
 
 #[test]

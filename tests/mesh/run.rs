@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// Waits until no other test runs a mesh.
-pub fn alone() -> MutexGuard<'static, ()> {
+pub fn lock_mesh() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -44,7 +44,7 @@ pub struct DemoRun {
     child: Child,
     folder: tempfile::TempDir,
     pub dashboard: String,
-    _alone: MutexGuard<'static, ()>,
+    _mesh_guard: MutexGuard<'static, ()>,
 }
 
 impl DemoRun {
@@ -57,7 +57,7 @@ impl DemoRun {
     pub fn start_with(scenario: &str, seed: u64, variables: &[(&str, &Path)]) -> Self {
         // `picket demo` starts this program.
         program("picket-lab");
-        let alone = alone();
+        let guard = lock_mesh();
         _ = rustls::crypto::ring::default_provider().install_default();
         let folder = tempfile::tempdir().unwrap();
         let dashboard = format!("127.0.0.1:{}", free_port());
@@ -72,7 +72,7 @@ impl DemoRun {
             .stderr(log)
             .spawn()
             .unwrap();
-        Self { child, folder, dashboard, _alone: alone }
+        Self { child, folder, dashboard, _mesh_guard: guard }
     }
 
     pub fn dir(&self) -> PathBuf {
@@ -80,14 +80,14 @@ impl DemoRun {
     }
 
     /// Returns the demo's output and the ends of its logs, for the messages of failed assertions.
-    pub fn said(&self) -> String {
-        let mut said = std::fs::read_to_string(self.folder.path().join("demo.log")).unwrap_or_default();
+    pub fn output_text(&self) -> String {
+        let mut printed = std::fs::read_to_string(self.folder.path().join("demo.log")).unwrap_or_default();
         for entry in std::fs::read_dir(self.dir().join("logs")).into_iter().flatten().filter_map(Result::ok) {
             let text = std::fs::read_to_string(entry.path()).unwrap_or_default();
             let tail: Vec<_> = text.lines().rev().take(5).collect();
-            said += &format!("\n== {}\n{}", entry.file_name().display(), tail.into_iter().rev().collect::<Vec<_>>().join("\n"));
+            printed += &format!("\n== {}\n{}", entry.file_name().display(), tail.into_iter().rev().collect::<Vec<_>>().join("\n"));
         }
-        said
+        printed
     }
 
     /// Returns a client that acts as the operator. Waits until the coordinator answers.
@@ -104,15 +104,15 @@ impl DemoRun {
         client
     }
 
-    /// Polls until `look` returns a value, with a timeout.
-    pub async fn until<T>(&self, what: &str, within: Duration, mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    /// Polls until `poll` returns a value, with a timeout.
+    pub async fn until<T>(&self, what: &str, within: Duration, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
         let end = Instant::now() + within;
         let mut beat = tokio::time::interval(Duration::from_millis(100));
         loop {
-            if let Some(found) = look().await {
+            if let Some(found) = poll().await {
                 return found;
             }
-            assert!(Instant::now() < end, "after {} s still not so: {what}\n{}", within.as_secs(), self.said());
+            assert!(Instant::now() < end, "after {} s still not so: {what}\n{}", within.as_secs(), self.output_text());
             beat.tick().await;
         }
     }

@@ -18,7 +18,7 @@ const REQUESTS_BEFORE: u64 = 1_150;
 /// Response time of the called services during the fault.
 const SLOW_MS: u64 = 600;
 /// Time in which the dashboard must name the cause.
-const NAMED_WITHIN: Duration = Duration::from_secs(60);
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Kills its process when it is dropped.
 struct Program(Child);
@@ -109,11 +109,11 @@ async fn shown(page: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_says_why_services_with_sdks_are_slow() {
+async fn diagnoses_slow_services_from_sdk_telemetry() {
     let (python, modules) = tokio::task::spawn_blocking(|| (environment::python(), node_modules())).await.unwrap();
     let up = UpRun::start(Vec::new()).await;
     let variables =
-        up.until("sdk.env is written", Duration::from_secs(60), async || std::fs::read_to_string(up.kept().join("sdk.env")).ok()).await;
+        up.until("sdk.env is written", Duration::from_secs(60), async || std::fs::read_to_string(up.data_dir().join("sdk.env")).ok()).await;
     let takes_ms = Arc::new(AtomicU64::new(2));
     let callees = serve_callees(Arc::clone(&takes_ms)).await.to_string();
     let (of_node, of_python) = (free_port(), free_port());
@@ -123,7 +123,7 @@ async fn the_page_says_why_services_with_sdks_are_slow() {
     storefront.env("NODE_PATH", modules);
     let mut shipping = Command::new(python.with_file_name("opentelemetry-instrument"));
     shipping.arg(&python).arg(format!("{HERE}/shipping.py")).args([&of_python.to_string(), &callees]);
-    let logs = up.kept().join("logs");
+    let logs = up.data_dir().join("logs");
     let _programs = [
         start(storefront, &variables, "storefront", &logs.join("storefront")),
         start(shipping, &variables, "shipping", &logs.join("shipping")),
@@ -138,6 +138,6 @@ async fn the_page_says_why_services_with_sdks_are_slow() {
 
     for (service, callee) in [("storefront", "search"), ("shipping", "routes-db")] {
         let named = format!("{service} slowed because {callee}, which it depends on, is slow");
-        up.until(&named, NAMED_WITHIN, async || shown(&up.listen).await.into_iter().find(|sentence| sentence.contains(&named))).await;
+        up.until(&named, DIAGNOSIS_TIMEOUT, async || shown(&up.listen).await.into_iter().find(|sentence| sentence.contains(&named))).await;
     }
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// A silent process is noticed after half a minute; the rest allows for a slow machine.
-const NOTICED_WITHIN: Duration = Duration::from_secs(90);
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn page(run: &DemoRun) -> Option<Value> {
     let answer = reqwest::Client::new().get(format!("http://{}/api/snapshot", run.dashboard)).timeout(Duration::from_secs(5)).send();
@@ -20,8 +20,8 @@ fn headline(page: &Value) -> &str {
 
 /// Returns the status of the doctor's checks with these names.
 fn doctor(run: &DemoRun, names: &[&str]) -> Vec<String> {
-    let said = run.command(&["doctor", "--json"]);
-    let report: Value = serde_json::from_slice(&said.stdout).unwrap();
+    let printed = run.command(&["doctor", "--json"]);
+    let report: Value = serde_json::from_slice(&printed.stdout).unwrap();
     let checks = report["checks"].as_array().unwrap();
     let status =
         |name: &&str| checks.iter().find(|check| check["name"] == **name).map_or_else(|| "missing".into(), |c| c["status"].to_string());
@@ -41,19 +41,19 @@ const ROLES: [&str; 9] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_and_a_gateway_that_hang_are_noticed_until_they_go_on() {
+async fn reports_hung_components_until_they_resume() {
     let run = DemoRun::start("quiet", 41);
     run.operator().await;
     let is_whole = |page: &Value| page["safety"]["outage"] == "";
     run.until("the page knows everything", Duration::from_secs(120), async || page(&run).await.filter(is_whole)).await;
-    run.until("every role has reported", NOTICED_WITHIN, async || (doctor(&run, &ROLES) == ["ok"; 9]).then_some(())).await;
+    run.until("every role has reported", DETECTION_TIMEOUT, async || (doctor(&run, &ROLES) == ["ok"; 9]).then_some(())).await;
 
     for part in ["agent-sre", "gateway"] {
         run.signal(part, Signal::SIGSTOP);
     }
     let says = "2 parts of Picket do not work: gateway, SRE agent.";
     let seen = run
-        .until("the page says who is silent", NOTICED_WITHIN, async || page(&run).await.filter(|page| headline(page).starts_with(says)))
+        .until("the page says who is silent", DETECTION_TIMEOUT, async || page(&run).await.filter(|page| headline(page).starts_with(says)))
         .await;
     let clusters = seen["freshness"]["clusters"].as_array().unwrap();
     assert!(clusters.len() == 2 && clusters.iter().all(|cluster| cluster["unknown"] == true), "{clusters:?}");
@@ -64,5 +64,5 @@ async fn an_agent_and_a_gateway_that_hang_are_noticed_until_they_go_on() {
     for part in ["agent-sre", "gateway"] {
         run.signal(part, Signal::SIGCONT);
     }
-    run.until("the page knows everything again", NOTICED_WITHIN, async || page(&run).await.filter(is_whole)).await;
+    run.until("the page knows everything again", DETECTION_TIMEOUT, async || page(&run).await.filter(is_whole)).await;
 }

@@ -8,8 +8,8 @@ use serde_json::Value;
 use std::time::Duration;
 
 fn json(run: &DemoRun, args: &[&str]) -> Option<Value> {
-    let said = run.command(args);
-    said.status.success().then(|| serde_json::from_slice(&said.stdout).unwrap())
+    let printed = run.command(args);
+    printed.status.success().then(|| serde_json::from_slice(&printed.stdout).unwrap())
 }
 
 fn acts(run: &DemoRun) -> Option<Vec<Value>> {
@@ -18,7 +18,7 @@ fn acts(run: &DemoRun) -> Option<Vec<Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_an_agent_would_have_done_is_kept_and_shown() {
+async fn stores_and_reports_shadowed_actions() {
     let run = DemoRun::start("one-oom", 31);
     let operator = run.operator().await;
     let phase = async || Some(operator.status().await.ok()?.phases.get(&AgentKind::Sre)?.state.phase);

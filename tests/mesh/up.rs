@@ -37,7 +37,7 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
     let incident = up
         .until("the broken pod is an incident", Duration::from_secs(90), async || {
             let found = up.incidents().into_iter().find(|found| found["incident"]["service"] == "lab/lab/Pod/broken");
-            found.filter(|_| up.said("err").contains(&format!("Page: http://{}", up.listen)))
+            found.filter(|_| up.output_text("err").contains(&format!("Page: http://{}", up.listen)))
         })
         .await;
     assert_eq!(incident["was_there_before"], true);
@@ -52,7 +52,7 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
 
     // A workload that breaks after the start pages a person.
     crashing_deployment().into_iter().for_each(|object| up.create(object));
-    let log = up.kept().join("logs/observer.log");
+    let log = up.data_dir().join("logs/observer.log");
     let pages = up
         .until("a person is paged", Duration::from_secs(90), async || {
             let text = std::fs::read_to_string(&log).unwrap();
@@ -61,6 +61,6 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
         })
         .await;
     assert!(pages.len() == 1 && pages[0].contains("Sev-1 lab/lab/cart"), "{pages:?}");
-    let said = up.end();
-    assert!(said.contains("lab/Pod/broken  CrashLoopBackOff"), "{said}");
+    let printed = up.end();
+    assert!(printed.contains("lab/Pod/broken  CrashLoopBackOff"), "{printed}");
 }

@@ -1,6 +1,6 @@
 //! Runs `picket up` as a child process with an API server on a loopback address.
 
-use crate::run::{alone, free_port, picket};
+use crate::run::{lock_mesh, free_port, picket};
 use picket_core::config::Config;
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
@@ -40,7 +40,7 @@ pub struct UpRun {
     folder: tempfile::TempDir,
     /// Address of the dashboard.
     pub listen: String,
-    _alone: MutexGuard<'static, ()>,
+    _mesh_guard: MutexGuard<'static, ()>,
 }
 
 impl UpRun {
@@ -48,7 +48,7 @@ impl UpRun {
     pub async fn start(objects: Vec<Value>) -> Self {
         _ = rustls::crypto::ring::default_provider().install_default();
         let (cluster, access) = cluster(objects).await;
-        let (alone, folder) = (alone(), tempfile::tempdir().unwrap());
+        let (guard, folder) = (lock_mesh(), tempfile::tempdir().unwrap());
         let kubeconfig = folder.path().join("config");
         std::fs::write(&kubeconfig, access).unwrap();
         let listen = format!("127.0.0.1:{}", free_port());
@@ -66,7 +66,7 @@ impl UpRun {
             .stderr(log("err"))
             .spawn()
             .unwrap();
-        Self { child: Mutex::new(child), cluster, folder, listen, _alone: alone }
+        Self { child: Mutex::new(child), cluster, folder, listen, _mesh_guard: guard }
     }
 
     /// Creates an object in the cluster.
@@ -75,12 +75,12 @@ impl UpRun {
     }
 
     /// Returns the folder in which `picket up` stores its data about the cluster.
-    pub fn kept(&self) -> PathBuf {
+    pub fn data_dir(&self) -> PathBuf {
         self.folder.path().join("data/picket/up/lab")
     }
 
     /// Returns the output. `name` is `out` or `err`.
-    pub fn said(&self, name: &str) -> String {
+    pub fn output_text(&self, name: &str) -> String {
         std::fs::read_to_string(self.folder.path().join(name)).unwrap()
     }
 
@@ -91,36 +91,36 @@ impl UpRun {
 
     /// Returns the output of `picket incident ls` with additional arguments.
     pub fn listed(&self, arguments: &[&str]) -> Vec<Value> {
-        let config = self.kept().join("picket.yaml");
+        let config = self.data_dir().join("picket.yaml");
         let listed = picket().arg("--config").arg(config).args(["incident", "ls", "--json"]).args(arguments).output().unwrap();
         serde_json::from_slice(&listed.stdout).unwrap_or_default()
     }
 
     /// Returns the mesh's configuration, or `None` if it is not written yet.
     pub fn config(&self) -> Option<Config> {
-        serde_saphyr::from_str(&std::fs::read_to_string(self.kept().join("picket.yaml")).ok()?).ok()
+        serde_saphyr::from_str(&std::fs::read_to_string(self.data_dir().join("picket.yaml")).ok()?).ok()
     }
 
     /// Returns the process id of a component.
     pub fn process(&self, part: &str) -> Option<i32> {
-        std::fs::read_to_string(self.kept().join("pids").join(part)).ok()?.parse().ok()
+        std::fs::read_to_string(self.data_dir().join("pids").join(part)).ok()?.parse().ok()
     }
 
-    /// Polls twice a second until `look` returns a value, with a timeout.
-    pub async fn until<T>(&self, what: &str, within: Duration, mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    /// Polls twice a second until `poll` returns a value, with a timeout.
+    pub async fn until<T>(&self, what: &str, within: Duration, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
         let end = Instant::now() + within;
         let mut beat = tokio::time::interval(Duration::from_millis(500));
         loop {
             beat.tick().await;
-            if let Some(found) = look().await {
+            if let Some(found) = poll().await {
                 return found;
             }
             let runs = self.child.lock().unwrap().try_wait().unwrap().is_none();
             assert!(
                 runs && Instant::now() < end,
                 "still not so: {what}\n{}\n{}\n{:#?}",
-                self.said("out"),
-                self.said("err"),
+                self.output_text("out"),
+                self.output_text("err"),
                 self.incidents()
             );
         }
@@ -129,7 +129,7 @@ impl UpRun {
     /// Stops it as Ctrl-C does, and returns its output.
     pub fn end(self) -> String {
         self.stop();
-        self.said("out")
+        self.output_text("out")
     }
 
     /// Closes the standard input. `picket up` then stops its children and exits.

@@ -1,6 +1,6 @@
 //! Tests that this version opens what released versions stored.
 
-use crate::run::{alone, free_port, picket};
+use crate::run::{lock_mesh, free_port, picket};
 use picket_core::config::Config;
 use serde_json::Value;
 use std::path::Path;
@@ -8,13 +8,13 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
-const ANSWERS_WITHIN: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The processes of a mesh that end with this value.
+/// The processes of a mesh, which are stopped on drop.
 struct Mesh {
     parts: Vec<Child>,
     folder: tempfile::TempDir,
-    _alone: MutexGuard<'static, ()>,
+    _mesh_guard: MutexGuard<'static, ()>,
 }
 
 impl Mesh {
@@ -53,9 +53,9 @@ fn moved(folder: &Path) -> Config {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn a_mesh_of_the_first_release_goes_on_where_it_was() {
+fn resumes_from_first_release_data() {
     let archive = Path::new(&std::env::var_os("PICKET_DATA").unwrap()).join("compat/a9c6639.tar.xz");
-    let mut mesh = Mesh { parts: Vec::new(), folder: tempfile::tempdir().unwrap(), _alone: alone() };
+    let mut mesh = Mesh { parts: Vec::new(), folder: tempfile::tempdir().unwrap(), _mesh_guard: lock_mesh() };
     assert!(Command::new("tar").arg("xJf").arg(archive).arg("-C").arg(mesh.folder.path()).status().unwrap().success());
     let config = moved(mesh.folder.path());
     let data = mesh.folder.path().join("data/nats").display().to_string();
@@ -63,7 +63,7 @@ fn a_mesh_of_the_first_release_goes_on_where_it_was() {
     for id in config.mesh.coordinators.keys() {
         mesh.start(&["coordinator", "--id", &id.to_string()]);
     }
-    let end = Instant::now() + ANSWERS_WITHIN;
+    let end = Instant::now() + STARTUP_TIMEOUT;
     let phases = loop {
         let answer = mesh.ask(&["phase", "show", "--json"]);
         if answer.status.success() {

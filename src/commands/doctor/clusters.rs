@@ -1,9 +1,9 @@
 //! Checks the API server of a cluster. Both credentials must work. The actuator's rights must be
 //! enough for its actions and no more, and writes without a fencing token must be refused.
 
-use super::in_time;
+use super::with_timeout;
 use super::report::Check;
-use crate::prometheus::PrometheusOfCluster;
+use crate::prometheus::PrometheusConnection;
 use crate::wiring;
 use picket_adapters::prometheus::Prometheus;
 use picket_core::config::Cluster;
@@ -23,19 +23,19 @@ pub async fn check(cluster: &Cluster) -> Vec<Check> {
     checks
 }
 
-/// Samples come at least once a minute nearly everywhere.
+/// Nearly all installations scrape at least once a minute.
 const SAMPLE_AGE_MAX_S: f64 = 120.0;
 
 async fn metrics(cluster: &Cluster) -> Check {
     let name = format!("{}: Prometheus", cluster.name);
-    match in_time(async { Ok(Prometheus::new(PrometheusOfCluster::new(cluster).await?).newest_sample_age_s().await?) }).await {
+    match with_timeout(async { Ok(Prometheus::new(PrometheusConnection::new(cluster).await?).newest_sample_age_s().await?) }).await {
         Ok(Some(age_s)) if age_s <= SAMPLE_AGE_MAX_S => Check::ok(name, format!("it answers; its newest sample is {age_s:.0} s old")),
         Ok(Some(age_s)) => Check::warning(
             name,
             format!("its newest sample is {age_s:.0} s old"),
-            "look at Status > Targets there: Picket reads what it has scraped",
+            "check Status > Targets in Prometheus; Picket reads only scraped samples",
         ),
-        Ok(None) => Check::warning(name, "it answers, and has scraped no target in the last minutes", "look at Status > Targets there"),
+        Ok(None) => Check::warning(name, "reachable, but no target was scraped in the last few minutes", "check Status > Targets in Prometheus"),
         Err(why) => Check::failed(name, why, "check prometheus_url and prometheus_token_file"),
     }
 }
@@ -43,26 +43,26 @@ async fn metrics(cluster: &Cluster) -> Check {
 /// Checks whether the observer can find out which workloads the cluster depends on (I13).
 async fn protected(cluster: &Cluster) -> Check {
     let name = format!("{}: protected workloads", cluster.name);
-    match in_time(async { Ok(wiring::reader(cluster).await?.missing_rights().await?) }).await {
+    match with_timeout(async { Ok(wiring::reader(cluster).await?.missing_rights().await?) }).await {
         Ok(missing) if missing.is_empty() => Check::ok(name, "the observer can tell what the cluster depends on"),
         Ok(missing) => Check::warning(
             name,
-            format!("the observer may not {}: every act waits for a person's approval", missing.join(", ")),
+            format!("the observer may not {}: every action needs approval", missing.join(", ")),
             "apply deploy/kubernetes/rbac.yaml",
         ),
         Err(why) => Check::failed(name, why, "check api_url, api_ca_file and read_token_file"),
     }
 }
 
-/// Whether the observer can follow the cluster instead of listing it again and again.
+/// Checks whether the observer can watch the cluster instead of polling it.
 async fn watches(cluster: &Cluster) -> Check {
     let name = format!("{}: watches", cluster.name);
-    // Who may read only some namespaces may watch there.
+    // Assume that credentials for specific namespaces include the right to watch them.
     if !cluster.namespaces.is_empty() {
         return Check::ok(name, format!("in the namespaces {}", cluster.namespaces.join(", ")));
     }
-    match in_time(async { Ok(wiring::reader(cluster).await?.missing_watches().await?) }).await {
-        Ok(missing) if missing.is_empty() => Check::ok(name, "the observer hears of changes as they happen"),
+    match with_timeout(async { Ok(wiring::reader(cluster).await?.missing_watches().await?) }).await {
+        Ok(missing) if missing.is_empty() => Check::ok(name, "the observer can watch for changes"),
         Ok(missing) => Check::warning(
             name,
             format!("the observer may not {}: it lists the whole cluster at each reading", missing.join(", ")),
@@ -74,32 +74,32 @@ async fn watches(cluster: &Cluster) -> Check {
 
 async fn reading(cluster: &Cluster) -> Check {
     let name = format!("{}: reading", cluster.name);
-    match in_time(async { Ok(wiring::reader(cluster).await?.read(&Default::default(), &Default::default()).await?.len()) }).await {
-        Ok(0) => Check::warning(name, "no deployment is seen", "is this the cluster that was meant (mesh.clusters, api_url)?"),
+    match with_timeout(async { Ok(wiring::reader(cluster).await?.read(&Default::default(), &Default::default()).await?.len()) }).await {
+        Ok(0) => Check::warning(name, "no deployments found", "check that api_url in mesh.clusters points to the right cluster"),
         Ok(services) => Check::ok(name, format!("{services} deployments{}", place(cluster))),
         Err(why) => Check::failed(name, why, "check api_url, api_ca_file and read_token_file, and apply deploy/kubernetes/rbac.yaml"),
     }
 }
 
 fn place(cluster: &Cluster) -> String {
-    if cluster.has_kubeconfig() { format!(" by the kubeconfig, context {}", cluster.context) } else { format!(" at {}", cluster.api_url) }
+    if cluster.has_kubeconfig() { format!(" via the kubeconfig, context {}", cluster.context) } else { format!(" at {}", cluster.api_url) }
 }
 
 async fn writing(cluster: &Cluster) -> Check {
     let name = format!("{}: rights", cluster.name);
-    match in_time(async { Ok(wiring::executor(cluster)?.rights().await?) }).await {
+    match with_timeout(async { Ok(wiring::executor(cluster)?.rights().await?) }).await {
         Ok(rights) if rights.too_many.is_empty() && rights.missing.is_empty() => {
-            Check::ok(name, "the actuator may do what acts need, and no more of what was asked about")
+            Check::ok(name, "the actuator has the permissions that actions need; no excess permissions found")
         }
         Ok(rights) if !rights.too_many.is_empty() => Check::failed(
             name,
             format!("the actuator may {}", rights.too_many.join(", ")),
-            "give it the roles of deploy/kubernetes/rbac.yaml and nothing beside them",
+            "grant it only the roles in deploy/kubernetes/rbac.yaml",
         ),
         Ok(rights) => Check::warning(
             name,
             format!("the actuator may not {}", rights.missing.join(", ")),
-            "acts that need it are refused before they are claimed; apply deploy/kubernetes/rbac.yaml to allow them",
+            "actions that need these permissions are refused before they are claimed; apply deploy/kubernetes/rbac.yaml to allow them",
         ),
         Err(why) => Check::failed(name, why, "check write_token_file on the machine of this cluster's actuator"),
     }
@@ -107,17 +107,17 @@ async fn writing(cluster: &Cluster) -> Check {
 
 async fn fences(cluster: &Cluster) -> Check {
     let name = format!("{}: fencing", cluster.name);
-    match in_time(async { Ok(wiring::executor(cluster)?.enforcement().await?) }).await {
+    match with_timeout(async { Ok(wiring::executor(cluster)?.enforcement().await?) }).await {
         Ok(Enforcement::Enforced) => Check::ok(name, "the API server refuses writes without a fencing token"),
         Ok(Enforcement::Missing) => Check::warning(
             name,
-            "the API server lets a write without a fencing token through: two lines of defence hold, the third is missing",
+            "the API server accepts writes without a fencing token, so only two of the three safeguards are active",
             "apply deploy/kubernetes/admission.yaml (Kubernetes 1.30 or later)",
         ),
         Ok(Enforcement::Unknown) => Check::warning(
             name,
-            "there is no deployment that the actuator may try it on",
-            "give it the rights above, or run this again when there is one",
+            "the actuator has access to no deployment to test fencing on",
+            "grant the permissions above, or run this again after creating a deployment",
         ),
         Err(why) => Check::failed(name, why, "check write_token_file on the machine of this cluster's actuator"),
     }

@@ -1,7 +1,7 @@
 //! Checks the components of the mesh itself: configuration, certificates, coordinator, bus and
 //! models.
 
-use super::in_time;
+use super::with_timeout;
 use super::report::Check;
 use crate::commands::{db, person};
 use crate::unattributed::{self, Sender};
@@ -31,31 +31,31 @@ pub fn certificates(wiring: &Wiring) -> Vec<Check> {
     vec![if missing.is_empty() {
         Check::ok("certificates", format!("{} in {at}", all.len()))
     } else if missing.len() == all.len() {
-        Check::failed("certificates", format!("none in {at}"), "make them: picket pki init DIR, and set mesh.pki_dir to it")
+        Check::failed("certificates", format!("none in {at}"), "run `picket pki init DIR` and set mesh.pki_dir to DIR")
     } else {
-        let advice = "fine on a machine where these roles do not run; otherwise copy their files, or make them with picket pki";
-        Check::warning("certificates", format!("none here of {}", missing.join(", ")), advice)
+        let advice = "ignore this if these roles run on other machines; otherwise copy their certificates, or create them with `picket pki`";
+        Check::warning("certificates", format!("missing for {}", missing.join(", ")), advice)
     }]
 }
 
 /// Checks each node, and then the state that they report.
 pub async fn coordinators(wiring: &Wiring) -> Vec<Check> {
     let mut checks = Vec::new();
-    let mut said: Option<CoordinatorStatus> = None;
+    let mut first_status: Option<CoordinatorStatus> = None;
     for (id, address) in &wiring.config.mesh.coordinators {
         let name = format!("coordinator {id}");
-        let asked = in_time(async { Ok(wiring.coordinator_at(&person(), std::slice::from_ref(address))?.status().await?) }).await;
+        let asked = with_timeout(async { Ok(wiring.coordinator_at(&person(), std::slice::from_ref(address))?.status().await?) }).await;
         checks.push(match asked {
             Ok(status) => {
                 let leads = if status.leader == Some(*id) { ", leads" } else { "" };
                 let check = Check::ok(name, format!("answers at {address}{leads}"));
-                said.get_or_insert(status);
+                first_status.get_or_insert(status);
                 check
             }
             Err(why) => Check::failed(name, why, format!("is `picket coordinator --id {id}` running, and {address} reachable from here?")),
         });
     }
-    if let Some(status) = said {
+    if let Some(status) = first_status {
         checks.extend(state(&status));
     }
     checks
@@ -64,19 +64,19 @@ pub async fn coordinators(wiring: &Wiring) -> Vec<Check> {
 fn state(status: &CoordinatorStatus) -> Vec<Check> {
     let mut checks = Vec::new();
     if status.stop.set {
-        checks.push(Check::warning("STOP", format!("set by {}", status.stop.by), "nothing acts until it is released: picket resume"));
+        checks.push(Check::warning("STOP", format!("set by {}", status.stop.by), "no actions run until you release it with `picket resume`"));
     }
     for (cluster, breaker) in &status.breakers {
         checks.push(Check::warning(
             format!("breaker of {cluster}"),
             format!("open: {}", breaker.why),
-            format!("look at why acts failed, then: picket cluster reset {cluster}"),
+            format!("find out why actions failed, then run: picket cluster reset {cluster}"),
         ));
     }
     let broken: Vec<_> =
         status.violations.iter().filter(|(_, count)| **count > 0).map(|(id, count)| format!("{} ({count})", id.as_str())).collect();
     checks.push(if broken.is_empty() {
-        Check::ok("invariants", "none was ever seen broken")
+        Check::ok("invariants", "no violations recorded")
     } else {
         Check::failed(
             "invariants",
@@ -97,13 +97,13 @@ pub fn bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> Check {
 
 /// Checks the store. Without it, Picket works but cannot show past decisions and incidents.
 pub async fn store(wiring: &Wiring) -> Check {
-    let advice = "`picket db status` shows more; docs/store.md says what waits meanwhile";
-    match in_time(db::ask(wiring, &Question::Status)).await {
+    let advice = "run `picket db status` for details; docs/store.md describes the effects of an outage";
+    match with_timeout(db::ask(wiring, &Question::Status)).await {
         Ok(Answer::Status { status }) => match status.trouble {
             None => Check::ok("store", status.place),
             Some(trouble) => Check::warning("store", trouble, advice),
         },
-        Ok(_) => Check::warning("store", "the dashboard is of another release", "start the same release everywhere"),
+        Ok(_) => Check::warning("store", "the dashboard runs a different release", "start the same release everywhere"),
         Err(why) => Check::warning("store", why, advice),
     }
 }
@@ -122,7 +122,7 @@ const SENDERS_NAMED: usize = 3;
 /// Checks whether all telemetry belongs to a workload. Returns a warning for each reason why some
 /// does not.
 pub async fn telemetry(bus: &JetStreamBus) -> Vec<Check> {
-    let Ok(senders) = in_time(async { Ok(unattributed::read(bus).await?) }).await else { return Vec::new() };
+    let Ok(senders) = with_timeout(async { Ok(unattributed::read(bus).await?) }).await else { return Vec::new() };
     let mut by_reason: BTreeMap<(&ClusterName, &str), Vec<&Sender>> = BTreeMap::new();
     for sender in &senders {
         by_reason.entry((&sender.cluster, &sender.fix)).or_default().push(sender);

@@ -12,10 +12,10 @@ use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// What is to be looked at.
+/// Options of `picket doctor`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DoctorOptions {
-    /// Machine output: `{"ok": bool, "checks": [{"name", "status": "ok|warning|failed", "found", "advice"}]}`.
+    /// Print JSON: `{"ok": bool, "checks": [{"name", "status": "ok|warning|failed", "found", "advice"}]}`.
     #[arg(long)]
     json: bool,
 }
@@ -32,7 +32,7 @@ pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<Exi
     let mut checks = vec![mesh::configuration(wiring)];
     checks.extend(mesh::certificates(wiring));
     checks.extend(mesh::coordinators(wiring).await);
-    let bus = in_time(wiring.bus()).await;
+    let bus = with_timeout(wiring.bus()).await;
     checks.push(mesh::bus(wiring, &bus));
     checks.extend(roles::check(wiring, bus.as_ref().ok()).await);
     if let Ok(bus) = &bus {
@@ -52,7 +52,7 @@ pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<Exi
 }
 
 /// Runs a call with the timeout, and returns errors as text.
-async fn in_time<T>(what: impl Future<Output = anyhow::Result<T>>) -> Result<T, String> {
+async fn with_timeout<T>(what: impl Future<Output = anyhow::Result<T>>) -> Result<T, String> {
     match tokio::time::timeout(DEADLINE, what).await {
         Ok(Ok(found)) => Ok(found),
         Ok(Err(error)) => Err(format!("{error:#}")),

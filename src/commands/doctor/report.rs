@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_warning_is_no_failure() {
+    fn warning_is_not_a_failure() {
         let checks = [Check::ok("a", "fine"), Check::warning("b", "less", "do this")];
         assert_eq!(json(&checks)["ok"], true);
         let checks = [Check::ok("a", "fine"), Check::failed("c", "gone", "do that")];

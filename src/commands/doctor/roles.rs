@@ -1,6 +1,6 @@
 //! Checks the running roles, based on their own reports.
 
-use super::in_time;
+use super::with_timeout;
 use super::report::Check;
 use crate::parts;
 use crate::wiring::Wiring;
@@ -15,16 +15,16 @@ pub async fn check(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Check> {
     // Every running role has reported before, so a missing report counts at once.
     let mut roll = Roll::new(parts::expected(&wiring.config), Timestamp(0));
     let words = match bus {
-        Some(bus) => in_time(async { Ok(bus.latest(PartReport::TOPIC_PREFIX, 0).await?) }).await.ok(),
+        Some(bus) => with_timeout(async { Ok(bus.latest(PartReport::TOPIC_PREFIX, 0).await?) }).await.ok(),
         None => None,
     };
     let now = wall_clock();
     roll.hear_bus(words.as_deref(), now);
     let roles = roll.states(now).into_iter().filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
-    roles.map(|state| line(&state, now)).collect()
+    roles.map(|state| check_role(&state, now)).collect()
 }
 
-fn line(state: &PartState, now: Timestamp) -> Check {
+fn check_role(state: &PartState, now: Timestamp) -> Check {
     let name = state.part.title();
     let error = |prefix: &str| {
         let of =
@@ -40,18 +40,18 @@ fn line(state: &PartState, now: Timestamp) -> Check {
             Check::ok(name, format!("{worked} ({}){}", state.instance, error("; ")))
         }
         Standing::Failing => {
-            Check::failed(name, format!("{}; {}", state.words(now), error("")), "mend what the error names; it goes on by itself")
+            Check::failed(name, format!("{}; {}", state.words(now), error("")), "fix the cause of the error; the component retries automatically")
         }
         Standing::Silent => {
-            let advice = format!("is `{start}` running on {}? Its log says why not, or what it waits for", state.instance);
+            let advice = format!("check that `{start}` is running on {}, and read its log", state.instance);
             Check::failed(name, format!("{}{}", state.words(now), error("; ")), advice)
         }
         // The mesh works without the dashboard, which also runs chat.
         Standing::Unheard if matches!(state.part, Part::Dashboard | Part::Chat) => {
-            Check::warning(name, "has never reported", format!("start it for the page and for chat: {start}"))
+            Check::warning(name, "has never reported", format!("start it to use the dashboard and chat: {start}"))
         }
-        Standing::Unheard => Check::failed(name, "has never reported", format!("start it: {start}{}", leave_out(&state.part))),
-        Standing::Unknown => Check::warning(name, "not known: the bus, on which it reports, does not answer", "look at the bus first"),
+        Standing::Unheard => Check::failed(name, "has never reported", format!("start it: {start}{}", removal_hint(&state.part))),
+        Standing::Unknown => Check::warning(name, "unknown, because the bus is unreachable", "fix the bus first"),
     }
 }
 
@@ -65,7 +65,7 @@ fn start(part: &Part) -> String {
     }
 }
 
-fn leave_out(part: &Part) -> &'static str {
+fn removal_hint(part: &Part) -> &'static str {
     match part {
         Part::Agent { .. } => ", or leave it out of mesh.agents",
         Part::Observer { .. } | Part::Actuator { .. } => ", or leave its token's file out of mesh.clusters",
@@ -80,7 +80,7 @@ mod tests {
     use picket_core::parts::Failure;
 
     #[test]
-    fn a_role_is_judged_by_what_it_says_itself() {
+    fn checks_role_by_its_health_report() {
         let now = Timestamp(1_767_600_000_000);
         let ago = |s: i64| now.plus_ms(-s * 1000);
         let state = |standing| PartState {
@@ -90,13 +90,13 @@ mod tests {
             failure: Some(Failure { why: "the API server refuses the token".into(), since: ago(3600), at: ago(2) }),
             instance: "host:7".into(),
         };
-        let said = |standing| report::json(&[line(&state(standing), now)])["checks"][0].clone();
-        let failing = said(Standing::Failing);
+        let check_json = |standing| report::json(&[check_role(&state(standing), now)])["checks"][0].clone();
+        let failing = check_json(Standing::Failing);
         assert_eq!((&failing["name"], &failing["status"]), (&"observer of east".into(), &"failed".into()));
         assert_eq!(failing["found"], "failing for 61 min; last error 2 s ago: the API server refuses the token");
-        assert!(said(Standing::Silent)["advice"].as_str().unwrap().contains("picket observer --cluster east"));
-        assert_eq!(said(Standing::Working)["status"], "ok");
-        assert_eq!(said(Standing::Unheard)["status"], "failed");
-        assert_eq!(said(Standing::Unknown)["status"], "warning");
+        assert!(check_json(Standing::Silent)["advice"].as_str().unwrap().contains("picket observer --cluster east"));
+        assert_eq!(check_json(Standing::Working)["status"], "ok");
+        assert_eq!(check_json(Standing::Unheard)["status"], "failed");
+        assert_eq!(check_json(Standing::Unknown)["status"], "warning");
     }
 }

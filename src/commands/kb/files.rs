@@ -1,4 +1,4 @@
-//! Finds the Markdown files that people name, and gives each an id.
+//! Finds the Markdown files in the given paths, and assigns each an id.
 
 use anyhow::{Context as _, bail};
 use picket_core::ids::DocumentId;
@@ -10,11 +10,11 @@ const EXTENSIONS: [&str; 3] = ["md", "markdown", "mdx"];
 /// Maximum number of files per command. A folder with more is not a collection of runbooks.
 const FILES_MAX: usize = 50_000;
 /// Maximum time to clone a repository.
-const CLONE: Duration = Duration::from_secs(300);
+const CLONE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A file with a runbook.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct RunbookFile {
     pub id: DocumentId,
     pub path: PathBuf,
     /// The file's path, or the repository's address and the path in it.
@@ -26,17 +26,17 @@ pub struct Found {
 ///
 /// # Errors
 /// Returns an error if the path cannot be read or holds too many files.
-pub fn find(path: &Path) -> anyhow::Result<Vec<Found>> {
+pub fn find(path: &Path) -> anyhow::Result<Vec<RunbookFile>> {
     let path = path.canonicalize().with_context(|| path.display().to_string())?;
     let folder = if path.is_dir() { &*path } else { path.parent().unwrap_or(&path) };
-    let root = folder.ancestors().find(|above| above.join(".git").exists()).unwrap_or(folder);
+    let root = folder.ancestors().find(|parent| parent.join(".git").exists()).unwrap_or(folder);
     let mut files = Vec::new();
     if path.is_dir() {
         walk(&path, &mut files)?;
     } else {
         files.push(path.clone());
     }
-    Ok(files.into_iter().map(|path| Found { id: id(root, &path), source: path.display().to_string(), path }).collect())
+    Ok(files.into_iter().map(|path| RunbookFile { id: id(root, &path), source: path.display().to_string(), path }).collect())
 }
 
 fn id(root: &Path, path: &Path) -> DocumentId {
@@ -61,7 +61,7 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
         if is_hidden {
             continue;
         }
-        // Links to folders are not followed, because they can lead in a circle.
+        // Do not follow symbolic links to directories, because they can form a cycle.
         if path.is_dir() && !path.is_symlink() {
             walk(&path, files)?;
         } else if is_markdown && path.is_file() {
@@ -74,25 +74,25 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A clone of a repository. It is removed at the end.
-pub struct Clone {
+/// A temporary clone of a repository, deleted on drop.
+pub struct TempClone {
     /// The folder that holds the clone, which is named like the repository.
-    above: PathBuf,
+    parent: PathBuf,
     name: String,
     /// The address of the repository, without a password.
     address: String,
 }
 
-impl Clone {
+impl TempClone {
     fn folder(&self) -> PathBuf {
-        self.above.join(&self.name)
+        self.parent.join(&self.name)
     }
 
-    /// Returns the Markdown files. Their sources begin with [`Clone::sources`].
+    /// Returns the Markdown files. Their sources begin with [`TempClone::sources`].
     ///
     /// # Errors
     /// Same as [`find`].
-    pub fn files(&self) -> anyhow::Result<Vec<Found>> {
+    pub fn files(&self) -> anyhow::Result<Vec<RunbookFile>> {
         let folder = self.folder().canonicalize()?;
         let mut found = find(&folder)?;
         for file in &mut found {
@@ -108,10 +108,10 @@ impl Clone {
     }
 }
 
-impl Drop for Clone {
+impl Drop for TempClone {
     fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_dir_all(&self.above) {
-            tracing::warn!(%error, folder = %self.above.display(), "the clone was not removed");
+        if let Err(error) = std::fs::remove_dir_all(&self.parent) {
+            tracing::warn!(%error, folder = %self.parent.display(), "the clone was not removed");
         }
     }
 }
@@ -129,15 +129,15 @@ fn without_password(repository: &str) -> String {
 ///
 /// # Errors
 /// Returns an error if git fails. It does not ask for a password.
-pub async fn clone(repository: &str) -> anyhow::Result<Clone> {
+pub async fn clone(repository: &str) -> anyhow::Result<TempClone> {
     let last = repository.trim_end_matches('/').rsplit(['/', ':']).next().unwrap_or_default();
     let name = last.trim_end_matches(".git").to_owned();
     if name.is_empty() || name.starts_with('.') {
         bail!("{repository}: the address must end with the name of the repository");
     }
-    let above = std::env::temp_dir().join(format!("picket-kb-{:016x}", rand::random::<u64>()));
-    std::fs::create_dir(&above)?;
-    let clone = Clone { above, name, address: without_password(repository) };
+    let parent = std::env::temp_dir().join(format!("picket-kb-{:016x}", rand::random::<u64>()));
+    std::fs::create_dir(&parent)?;
+    let clone = TempClone { parent, name, address: without_password(repository) };
     let mut git = tokio::process::Command::new("git");
     git.args(["clone", "--quiet"]);
     // Git links the files of a local repository, and warns that it ignores the depth.
@@ -146,7 +146,7 @@ pub async fn clone(repository: &str) -> anyhow::Result<Clone> {
     }
     git.args(["--", repository]).arg(clone.folder());
     git.env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null()).kill_on_drop(true);
-    let status = tokio::time::timeout(CLONE, git.status()).await.context("`git clone` timed out")?.context("cannot run git")?;
+    let status = tokio::time::timeout(CLONE_TIMEOUT, git.status()).await.context("`git clone` timed out")?.context("cannot run git")?;
     if !status.success() {
         bail!("{repository}: `git clone` failed");
     }
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_has_the_same_id_however_it_is_named() {
+    fn id_is_independent_of_given_path() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().join("shop");
         std::fs::create_dir_all(root.join("alerts/.hidden")).unwrap();
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_names_the_repository_without_its_password() {
+    fn source_omits_password() {
         for (repository, address) in [
             ("https://kim:secret@git.example/ops/runbooks.git/", "https://git.example/ops/runbooks.git"),
             ("https://git.example/ops/runbooks", "https://git.example/ops/runbooks"),

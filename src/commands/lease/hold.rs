@@ -1,7 +1,7 @@
 //! `picket lease acquire | queue | renew | release`: lets other automation use the coordinator's
 //! leases.
 
-use crate::commands::{as_person, request_id};
+use crate::commands::{user_client, request_id};
 use crate::wiring::Wiring;
 use anyhow::bail;
 use picket_core::config::Span;
@@ -14,69 +14,69 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Leases for other automation. Every write under a lease should carry its token, and its target refuse a lower one.
+/// Leases for other automation. Each write should carry the lease's token, and its target should reject lower tokens.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum HoldCommand {
-    /// Takes all these scopes now, or none. Prints one fencing token per scope.
+    /// Acquire a lease on all given scopes, or fail if any is unavailable. Prints one fencing token per scope.
     Acquire {
         #[command(flatten)]
-        wish: Wish,
+        args: LeaseArgs,
     },
-    /// Takes all these scopes when it is this request's turn, and waits for it.
+    /// Wait in the queue for a lease on all given scopes.
     Queue {
         #[command(flatten)]
-        wish: Wish,
-        /// Whose work it is like: it sets who goes first.
+        args: LeaseArgs,
+        /// Priority of the request in the queue, from highest (containment) to lowest (savings).
         #[arg(long, value_parser = ["containment", "repair", "savings"], default_value = "repair")]
         priority: String,
-        /// Gives its place up after so long.
+        /// Maximum time to wait for the lease.
         #[arg(long, default_value = "1m", value_parser = span)]
         timeout: Span,
     },
-    /// Prolongs a lease, with all scopes that were taken together.
+    /// Renew a lease, including all scopes that were acquired with it.
     Renew {
-        /// Any one of its scopes.
+        /// Any scope of the lease.
         #[arg(value_parser = scope)]
         scope: Scope,
-        /// That scope's token.
+        /// Fencing token of the scope.
         #[arg(long)]
         token: u64,
-        /// From now: 1s to 1h.
+        /// New duration of the lease, counted from now, between 1s and 1h.
         #[arg(long, default_value = "1m", value_parser = span)]
         ttl: Span,
-        /// Machine output.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Gives a lease back, with all scopes that were taken together.
+    /// Release a lease, including all scopes that were acquired with it.
     Release {
-        /// Any one of its scopes.
+        /// Any scope of the lease.
         #[arg(value_parser = scope)]
         scope: Scope,
-        /// That scope's token.
+        /// Fencing token of the scope.
         #[arg(long)]
         token: u64,
-        /// Machine output.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
 }
 
-/// What is to be held.
+/// Arguments of a lease request.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Wish {
-    /// ns:CLUSTER/NAMESPACE, cluster:CLUSTER or ext:SYSTEM/ID; several are taken together.
+pub struct LeaseArgs {
+    /// Scopes to acquire together: ns:CLUSTER/NAMESPACE, cluster:CLUSTER or ext:SYSTEM/ID.
     #[arg(required = true, value_parser = scope)]
     scopes: Vec<Scope>,
-    /// 1s to 1h.
+    /// Duration of the lease, between 1s and 1h.
     #[arg(long, default_value = "1m", value_parser = span)]
     ttl: Span,
-    /// Machine output.
+    /// Print JSON.
     #[arg(long)]
     json: bool,
 }
 
-impl Wish {
+impl LeaseArgs {
     /// Returns the scopes sorted and without duplicates, as the coordinator requires.
     fn sorted(&self) -> Vec<Scope> {
         let mut scopes = self.scopes.clone();
@@ -95,27 +95,26 @@ fn span(text: &str) -> Result<Span, String> {
 }
 
 /// Time between two requests while waiting in the queue.
-const ASK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if a scope is held by somebody else, the token does not belong to the lease, or
-/// the time is over.
+/// Returns an error if another client holds a scope, the token does not belong to the lease, or the request times out.
 pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
     match command {
-        HoldCommand::Acquire { wish } => {
-            let answer = crate::commands::submit(wiring, Command::AcquireLease { scopes: wish.sorted(), ttl_ms: wish.ttl.ms() }).await?;
-            print(answer, wish.json)
+        HoldCommand::Acquire { args } => {
+            let answer = crate::commands::submit(wiring, Command::AcquireLease { scopes: args.sorted(), ttl_ms: args.ttl.ms() }).await?;
+            print(answer, args.json)
         }
-        HoldCommand::Queue { wish, priority, timeout } => {
+        HoldCommand::Queue { args, priority, timeout } => {
             let priority = match priority.as_str() {
                 "containment" => LeasePriority::Containment,
                 "savings" => LeasePriority::Savings,
                 _ => LeasePriority::Repair,
             };
-            let command = Command::QueueLease { scopes: wish.sorted(), ttl_ms: wish.ttl.ms(), priority };
-            print(in_turn(wiring, command, *timeout).await?, wish.json)
+            let command = Command::QueueLease { scopes: args.sorted(), ttl_ms: args.ttl.ms(), priority };
+            print(wait_in_queue(wiring, command, *timeout).await?, args.json)
         }
         HoldCommand::Renew { scope, token, ttl, json } => {
             let command = Command::RenewLease { scope: scope.clone(), token: FencingToken(*token), ttl_ms: ttl.ms() };
@@ -126,7 +125,7 @@ pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
             if *json {
                 return crate::commands::print_json(&serde_json::json!({ "released": scope }));
             }
-            println!("{scope} is given back");
+            println!("{scope} released");
             Ok(())
         }
     }
@@ -134,24 +133,24 @@ pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
 
 /// Repeats the same request until the lease is granted. The repetition keeps the request's place in
 /// the queue.
-async fn in_turn(wiring: &Wiring, command: Command, timeout: Span) -> anyhow::Result<Answer> {
-    let (client, id) = (as_person(wiring)?, request_id());
+async fn wait_in_queue(wiring: &Wiring, command: Command, timeout: Span) -> anyhow::Result<Answer> {
+    let (client, id) = (user_client(wiring)?, request_id());
     let deadline = Instant::now() + Duration::from_millis(timeout.ms().unsigned_abs());
     loop {
         match client.submit(id.clone(), command.clone()).await? {
             Answer::Waiting { position, .. } if Instant::now() >= deadline => {
-                bail!("{position} requests are still before this one; it gives its place up")
+                bail!("timed out; {position} requests ahead")
             }
             Answer::Waiting { position, .. } => tracing::info!(position, "waiting"),
             Answer::Refused { violations } => return Err(crate::commands::refusal(&violations)),
             answer => return Ok(answer),
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 #[derive(Serialize)]
-struct Held {
+struct LeaseGrant {
     tokens: BTreeMap<Scope, FencingToken>,
     expires_at: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -159,15 +158,15 @@ struct Held {
 }
 
 fn print(answer: Answer, json: bool) -> anyhow::Result<()> {
-    let Answer::Leased { tokens, expires_at, preempt_at } = answer else { bail!("the coordinator answered something else: {answer:?}") };
+    let Answer::Leased { tokens, expires_at, preempt_at } = answer else { bail!("unexpected response from the coordinator: {answer:?}") };
     if json {
-        return crate::commands::print_json(&Held { tokens, expires_at, preempt_at });
+        return crate::commands::print_json(&LeaseGrant { tokens, expires_at, preempt_at });
     }
     for (scope, token) in tokens {
         println!("{scope}  token {token}  until {expires_at}");
     }
     if let Some(at) = preempt_at {
-        println!("somebody with precedence waits: it ends at {at}, and is not prolonged");
+        println!("a request with higher priority is waiting: the lease ends at {at} and cannot be extended");
     }
     Ok(())
 }

@@ -9,30 +9,30 @@ use hold::HoldCommand;
 use picket_core::coordination::LeaseView;
 use picket_core::ports::Coordinator as _;
 
-/// Who holds which scope.
+/// Inspect and manage leases.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum LeaseCommand {
-    /// Every live lease.
+    /// List all active leases.
     Ls {
-        /// Machine output.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// The leases of one namespace, in every cluster.
+    /// Show the leases of a namespace in all clusters.
     Show {
-        /// The namespace.
+        /// Name of the namespace.
         namespace: String,
-        /// Machine output.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// What is held, then every change: two looks a second, so what comes and goes in between is not seen.
+    /// List active leases, then print changes. Polls twice a second, so it can miss shorter leases.
     Watch {
-        /// One JSON object a line.
+        /// Print one JSON object per line.
         #[arg(long)]
         json: bool,
     },
-    /// What other automation does with leases.
+    /// Commands for other automation.
     #[command(flatten)]
     Hold(HoldCommand),
 }
@@ -42,7 +42,7 @@ pub enum LeaseCommand {
 /// # Errors
 /// Returns an error if the coordinator does not answer.
 pub async fn run(wiring: &Wiring, command: &LeaseCommand) -> anyhow::Result<()> {
-    let coordinator = super::as_person(wiring)?;
+    let coordinator = super::user_client(wiring)?;
     let (json, ending) = match command {
         LeaseCommand::Hold(command) => return hold::run(wiring, command).await,
         LeaseCommand::Watch { json } => return watch::run(&coordinator, *json).await,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Time between two queries.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A change of a scope's lease between two queries.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -26,15 +26,15 @@ enum LeaseEvent {
 
 /// Prints all current leases and then every change, until it is interrupted.
 pub(super) async fn run(coordinator: &impl Coordinator, json: bool) -> anyhow::Result<()> {
-    let mut looks = interval(LOOK);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut before = BTreeMap::new();
-    let mut away = false;
+    let mut is_unreachable = false;
     loop {
-        looks.tick().await;
+        ticks.tick().await;
         match coordinator.status().await {
             Ok(status) => {
-                away = false;
+                is_unreachable = false;
                 let now = by_scope(&status);
                 for event in changes(&before, &now, status.now) {
                     println!("{}", if json { serde_json::to_string(&event)? } else { describe(&event) });
@@ -42,7 +42,7 @@ pub(super) async fn run(coordinator: &impl Coordinator, json: bool) -> anyhow::R
                 before = now;
             }
             Err(error @ (PortError::Unavailable { .. } | PortError::Timeout { .. } | PortError::Full { .. })) => {
-                if !std::mem::replace(&mut away, true) {
+                if !std::mem::replace(&mut is_unreachable, true) {
                     eprintln!("picket: {error}; still watching");
                 }
             }
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scope_that_changes_hands_ends_and_is_granted_and_a_renewal_is_no_event() {
+    fn reports_holder_changes_but_not_renewals() {
         let before = BTreeMap::from([lease("kept", 1, None), lease("handed", 2, None), lease("gone", 3, None), lease("noticed", 4, None)]);
         let now = BTreeMap::from([lease("kept", 1, None), lease("handed", 7, None), lease("new", 6, None), lease("noticed", 4, Some(50))]);
         let events = changes(&before, &now, Timestamp(5));
@@ -116,6 +116,6 @@ mod tests {
             kinds,
             ["ended ext:test/gone", "ended ext:test/handed", "granted ext:test/handed", "granted ext:test/new", "noticed ext:test/noticed"]
         );
-        assert_eq!(changes(&now, &now, Timestamp(6)), [], "told once");
+        assert_eq!(changes(&now, &now, Timestamp(6)), [], "each change is reported once");
     }
 }

@@ -16,29 +16,29 @@ use picket_gitops::{DeliveryWatch, GitOpsExecutor, Routed, Routes, is_want_of_ri
 use picket_kubernetes::KubernetesExecutor;
 
 /// All executors for one cluster. The target of an action decides which one is used.
-pub struct Hands {
-    cluster: ClusterWay,
+pub struct ClusterExecutor {
+    cluster: ClusterRoute,
     clouds: Option<CloudExecutor>,
 }
 
 /// How objects in the cluster itself are changed.
-enum ClusterWay {
+enum ClusterRoute {
     Direct(KubernetesExecutor),
     Routed(Box<Routed<KubernetesExecutor, GitOpsExecutor>>),
 }
 
 /// Makes the same call on the executor that is responsible for the work.
-macro_rules! in_charge {
-    ($hands:expr, $work:expr, $executor:ident => $call:expr) => {
-        match (&$hands.clouds, &$hands.cluster) {
+macro_rules! dispatch {
+    ($cluster_executor:expr, $work:expr, $executor:ident => $call:expr) => {
+        match (&$cluster_executor.clouds, &$cluster_executor.cluster) {
             (Some($executor), _) if $executor.handles($work) => $call,
-            (_, ClusterWay::Direct($executor)) => $call,
-            (_, ClusterWay::Routed($executor)) => $call,
+            (_, ClusterRoute::Direct($executor)) => $call,
+            (_, ClusterRoute::Routed($executor)) => $call,
         }
     };
 }
 
-impl Hands {
+impl ClusterExecutor {
     /// Creates the executors from the configuration and the files that it refers to.
     ///
     /// # Errors
@@ -46,46 +46,46 @@ impl Hands {
     pub fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
         let name = ClusterName::from(cluster.name.as_str());
         let direct = executor(cluster)?;
-        let way = match side_files::gitops(&wiring.config, cluster)? {
-            None => ClusterWay::Direct(direct),
+        let route = match side_files::gitops(&wiring.config, cluster)? {
+            None => ClusterRoute::Direct(direct),
             Some(settings) => {
                 let git = GitOpsExecutor::open(&settings, &name, &wiring.data(&format!("git-{name}"))?, wiring.now())?;
-                ClusterWay::Routed(Box::new(Routed::new(direct, git, Routes::of(&settings, &name), is_want_of_rights)))
+                ClusterRoute::Routed(Box::new(Routed::new(direct, git, Routes::of(&settings, &name), is_want_of_rights)))
             }
         };
         let clouds = side_files::clouds(&wiring.config, cluster)?.map(|settings| CloudExecutor::new(&name, &settings)).transpose()?;
-        Ok(Self { cluster: way, clouds })
+        Ok(Self { cluster: route, clouds })
     }
 
     /// Returns a watch on the delivery from git to the cluster. `None` if no namespace is changed
     /// by commits.
     pub fn deliveries(&self) -> Option<DeliveryWatch> {
         match &self.cluster {
-            ClusterWay::Direct(_) => None,
-            ClusterWay::Routed(routed) => Some(routed.git().deliveries()),
+            ClusterRoute::Direct(_) => None,
+            ClusterRoute::Routed(routed) => Some(routed.git().deliveries()),
         }
     }
 }
 
-impl RemediationExecutor for Hands {
+impl RemediationExecutor for ClusterExecutor {
     async fn prepare(&self, work: &Work) -> PortResult<Before> {
-        in_charge!(self, work, executor => executor.prepare(work).await)
+        dispatch!(self, work, executor => executor.prepare(work).await)
     }
 
     async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
-        in_charge!(self, claimed.work(), executor => executor.execute(claimed, before, now).await)
+        dispatch!(self, claimed.work(), executor => executor.execute(claimed, before, now).await)
     }
 
     async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
-        in_charge!(self, work, executor => executor.prove(entry, token, work, before, now).await)
+        dispatch!(self, work, executor => executor.prove(entry, token, work, before, now).await)
     }
 
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
-        in_charge!(self, work, executor => executor.fence(work, token).await)
+        dispatch!(self, work, executor => executor.fence(work, token).await)
     }
 
     async fn abandon(&self, work: &Work) -> PortResult<()> {
-        in_charge!(self, work, executor => executor.abandon(work).await)
+        dispatch!(self, work, executor => executor.abandon(work).await)
     }
 
     /// Raises the fences of all executors. The cluster is fenced even if the clouds fail.
@@ -95,8 +95,8 @@ impl RemediationExecutor for Hands {
             None => Ok(()),
         };
         match &self.cluster {
-            ClusterWay::Direct(executor) => executor.fence_all(token).await?,
-            ClusterWay::Routed(executor) => executor.fence_all(token).await?,
+            ClusterRoute::Direct(executor) => executor.fence_all(token).await?,
+            ClusterRoute::Routed(executor) => executor.fence_all(token).await?,
         }
         in_clouds
     }
