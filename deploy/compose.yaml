@@ -2,7 +2,7 @@
 #   picket pki init deploy/pki --clusters main --hosts coordinator-1,coordinator-2,coordinator-3
 #   put the cluster's tokens into deploy/secrets/ and its API's address into deploy/picket.yaml
 #   move deploy/pki/ca.key away, and let the image's user read the rest: chown -R 10001 deploy/pki deploy/secrets
-# For trying out: every role sees all of both folders here. Where it counts, mount each role its own certificate and token alone.
+# For evaluation only: every role can read both directories. In production, mount only each role's own certificate and token.
 name: picket
 
 x-role: &role
@@ -27,7 +27,7 @@ services:
   agent-sre: { <<: *role, command: ["agent", "--kind", "sre"] }
   agent-finops: { <<: *role, command: ["agent", "--kind", "finops"] }
   agent-secops: { <<: *role, command: ["agent", "--kind", "secops"] }
-  # The page has no sign-in yet: it is published on the host's loopback alone.
+  # The dashboard has no authentication, so it is published only on the host's loopback address.
   dashboard: { <<: *role, command: ["dashboard"], ports: ["127.0.0.1:8080:8080"] }
 
 volumes:

@@ -1,4 +1,4 @@
-# What compose.yaml's roles read. Unset keys have safe defaults: every agent starts in Observe.
+# Configuration for the roles in compose.yaml. Unset keys have safe defaults: every agent starts in Observe.
 mesh:
   pki_dir: /etc/picket/pki
   data_dir: /var/lib/picket
@@ -15,7 +15,7 @@ mesh:
       read_token_file: /etc/picket/secrets/main-read.token
       write_token_file: /etc/picket/secrets/main-write.token
       ingest_token_file: /etc/picket/secrets/main-ingest.token
-# A lock that other automation respects too, beside the coordinator's leases (docs/locks.md):
+# To share a lock with other automation, in addition to the coordinator's leases (docs/locks.md):
 # orchestration:
 #   distributed_locks:
 #     provider: etcd

@@ -1,8 +1,8 @@
-# The fence at the sink: the API server itself refuses picket's actuator a fencing token that is missing or lower than one that the object or
-# its namespace has accepted, and refuses everybody else the right to change it. Kubernetes 1.30 or later.
+# Enforces fencing in the API server. It rejects writes by Picket's actuator whose fencing token is missing or lower than the token of
+# the object or its namespace, and protects the token from other clients. Requires Kubernetes 1.30 or later.
 #
-# The comparison with the object as it stands runs inside the server's compare-and-swap and lets no stale write through. The namespace is
-# read from a cache: for up to 130 ms after its fence was raised a write may still pass that only its namespace's fence would have stopped.
+# The check against the object runs inside the server's compare-and-swap, so it rejects every stale write. The namespace is read from
+# a cache, so a write that only the namespace's fence would stop can still pass for up to 130 ms after that fence is raised.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -18,7 +18,7 @@ spec:
   matchConditions:
     - name: by-pickets-actuator
       expression: "request.userInfo.username == 'system:serviceaccount:picket:actuator'"
-    # Asking what one may do changes nothing.
+    # Access reviews change nothing.
     - name: not-a-review
       expression: "request.resource.group != 'authorization.k8s.io'"
   variables:
@@ -61,8 +61,9 @@ spec:
   policyName: picket-fence
   validationActions: ["Deny"]
 ---
-# Anybody who may update a Deployment could otherwise set a token so high that picket is locked out. A lower one, or none, comes back with an
-# earlier revision (`kubectl rollout undo` copies its annotations) and lets no late write pass: each is conditioned on the version before.
+# Without this policy, any client that can update a Deployment could lock Picket out with a very high token. A lower or missing token
+# can come from `kubectl rollout undo`, which copies an earlier revision's annotations. That is safe, because each of Picket's writes
+# is conditional on the object's previous version.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -1,5 +1,6 @@
-# Kubernetes 1.36 or later, beside admission.yaml: a write by somebody else that would change or drop picket's token keeps it instead of
-# being refused. The Deployment controller copies annotations to ReplicaSets, so `kubectl rollout undo` brings an older token back.
+# Preserves Picket's fencing token when another client's write would change or remove it, so that the write is not rejected.
+# For example, `kubectl rollout undo` restores an older token, because the Deployment controller copies annotations to ReplicaSets.
+# Apply together with admission.yaml. Requires Kubernetes 1.36 or later.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:

@@ -1,4 +1,4 @@
-# Who picket is in a cluster, and all that it may do there. Every rule is needed by a request of docs/kubernetes-api.md, and nothing else is granted.
+# Picket's service accounts and permissions. It grants only what the requests in docs/kubernetes-api.md need.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -16,7 +16,7 @@ metadata:
   name: actuator
   namespace: picket
 ---
-# Reads what facts are made of.
+# Read access for the observer.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -34,7 +34,7 @@ rules:
   - apiGroups: ["autoscaling"]
     resources: ["horizontalpodautoscalers"]
     verbs: ["list", "watch"]
-  # What the cluster itself depends on. Without these three rules every act waits for a person's approval.
+  # Identifies the workloads that the cluster depends on. Without these three rules, every action needs approval.
   - apiGroups: [""]
     resources: ["services"]
     verbs: ["list", "watch"]
@@ -44,7 +44,7 @@ rules:
   - apiGroups: ["apiregistration.k8s.io"]
     resources: ["apiservices"]
     verbs: ["list", "watch"]
-  # What is wrong with workloads of all kinds, and why. Without these rules Picket shows fewer problems.
+  # Finds and explains problems of all workload kinds. Without these rules, Picket shows fewer problems.
   - apiGroups: ["apps"]
     resources: ["statefulsets", "daemonsets"]
     verbs: ["list", "watch"]
@@ -63,7 +63,7 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["rollouts"]
     verbs: ["list", "watch"]
-  # Which ConfigMap was changed before a problem. Picket asks for their metadata alone, so their content is never sent.
+  # Finds ConfigMaps that changed before a problem. Picket requests only their metadata, never their content.
   - apiGroups: [""]
     resources: ["configmaps"]
     verbs: ["list", "watch"]
@@ -71,12 +71,12 @@ rules:
   - apiGroups: ["metrics.k8s.io"]
     resources: ["pods"]
     verbs: ["list"]
-  # The last lines of a container that ended.
+  # Reads the last log lines of terminated containers.
   - apiGroups: [""]
     resources: ["pods/log"]
     verbs: ["get"]
 ---
-# Writes what acts change. No `delete`, no subresource.
+# Write access for the actuator. It excludes `delete` and all subresources.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -91,14 +91,14 @@ rules:
   - apiGroups: ["autoscaling"]
     resources: ["horizontalpodautoscalers"]
     verbs: ["get", "list", "patch"]
-  # Whether the pods that an act asks for would be let in, and given what the workload says.
+  # Checks that an action's pods would be admitted with the resources that the workload specifies.
   - apiGroups: [""]
     resources: ["resourcequotas", "limitranges", "pods"]
     verbs: ["list"]
   - apiGroups: ["autoscaling.k8s.io"]
     resources: ["verticalpodautoscalers"]
     verbs: ["list"]
-  # Says in the cluster what was done.
+  # Records actions as events.
   - apiGroups: [""]
     resources: ["events"]
     verbs: ["create"]
@@ -108,13 +108,13 @@ rules:
   - apiGroups: ["networking.k8s.io"]
     resources: ["networkpolicies"]
     verbs: ["get", "create", "patch"]
-  # The fence of a namespace is an annotation of it.
+  # A namespace's fence is stored in an annotation.
   - apiGroups: [""]
     resources: ["namespaces"]
     verbs: ["get", "patch"]
 ---
-# Renewing a certificate annotates its secret, and whoever may patch a secret must read it first. Bind this only where picket is to renew
-# certificates: by a RoleBinding in their namespaces, or leave it out, and the act is refused before it is claimed.
+# To renew a certificate, Picket reads and annotates its Secret. Bind this role with a RoleBinding, and only in namespaces where
+# Picket should renew certificates. Without it, the action is refused before it is claimed.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
