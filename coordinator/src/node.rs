@@ -28,7 +28,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 /// How often `ended` checks whether Raft still runs.
-const ENDED_LOOK: Duration = Duration::from_millis(250);
+const ENDED_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Configuration of a node.
 #[derive(Clone)]
@@ -63,7 +63,7 @@ pub enum NodeError {
     Tls(#[from] TlsError),
     #[error(transparent)]
     Pki(#[from] PkiError),
-    #[error("the coordinator's settings contradict themselves: {0}")]
+    #[error("the coordinator's settings are inconsistent: {0}")]
     Settings(#[from] SettingsError),
     #[error("node {id}: {why}")]
     Config {
@@ -71,7 +71,7 @@ pub enum NodeError {
         /// The contradiction and how to resolve it.
         why: String,
     },
-    #[error("{address} cannot be listened on: {error}")]
+    #[error("cannot listen on {address}: {error}")]
     Listen {
         /// The configured address.
         address: String,
@@ -119,7 +119,7 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
     let peers = Peers::new(config.id, &identity, addresses.clone(), &machine.settings_digest())?;
     let address = listener.local_addr().map_err(|error| NodeError::Listen { address: config.listen.clone(), error })?;
 
-    let raft_config = config.timers.of_node(config.id).raft_config().map_err(|e| bad(e.to_string()))?;
+    let raft_config = config.timers.for_node(config.id).raft_config().map_err(|e| bad(e.to_string()))?;
     let raft = Raft::new(config.id, Arc::new(raft_config), peers.clone(), log.clone(), machine.clone()).await;
     let raft = raft.map_err(|e| NodeError::Raft(e.to_string()))?;
 
@@ -131,11 +131,11 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
     let until = stop.clone();
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(ticks).await });
     let until = stop.clone();
-    let raising = rule_level::raise_when_all_know_it(node.clone(), boot_id(config.id)?);
+    let raising = rule_level::raise_when_supported(node.clone(), boot_id(config.id)?);
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(raising).await });
     let until = stop.clone();
-    let standing = membership::look_for_removal(node.clone());
-    tasks.spawn(async move { _ = until.run_until_cancelled_owned(standing).await });
+    let removal = membership::watch_for_removal(node.clone());
+    tasks.spawn(async move { _ = until.run_until_cancelled_owned(removal).await });
     let until = stop.clone();
     let following = follow_membership(raft.clone(), addresses);
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(following).await });
@@ -174,7 +174,7 @@ async fn follow_membership(raft: Raft, addresses: AddressBook) {
 fn boot_id(node: u64) -> Result<String, NodeError> {
     let mut random = [0; 8];
     let filled = rustls::crypto::ring::default_provider().secure_random.fill(&mut random);
-    filled.map_err(|_| NodeError::Config { id: node, why: "the system gave no randomness".to_owned() })?;
+    filled.map_err(|_| NodeError::Config { id: node, why: "the system's random number generator failed".to_owned() })?;
     Ok(format!("tick-{node}-{}", hex::encode(random)))
 }
 
@@ -189,7 +189,7 @@ impl NodeHandle {
         self.node.id
     }
 
-    /// Returns the node that this node believes to lead.
+    /// Returns the leader as far as this node knows.
     pub async fn leader(&self) -> Option<u64> {
         self.node.raft.current_leader().await
     }
@@ -197,7 +197,7 @@ impl NodeHandle {
     /// Returns true if the node can answer a client now: a quorum confirms the leader, and this
     /// node has applied all committed entries.
     pub async fn is_serving(&self) -> bool {
-        api::reads::linearize(&self.node, "a look at itself").await.is_ok()
+        api::reads::linearize(&self.node, "readiness check").await.is_ok()
     }
 
     /// Raft handle, for metrics and tests.
@@ -213,14 +213,14 @@ impl NodeHandle {
         let mut metrics = self.node.raft.metrics();
         // Poll instead of waiting for changes: every command changes the metrics and would wake
         // this task.
-        let mut look = tokio::time::interval(ENDED_LOOK);
+        let mut poll = tokio::time::interval(ENDED_POLL_INTERVAL);
         loop {
-            look.tick().await;
+            poll.tick().await;
             if let Err(why) = &metrics.borrow_watched().running_state {
                 return why.to_string();
             }
             if let Some(Err(_)) = metrics.changed().now_or_never() {
-                return "Raft is gone".to_owned();
+                return "the Raft task has stopped".to_owned();
             }
         }
     }
@@ -230,7 +230,7 @@ impl NodeHandle {
         self.stop.cancel();
         while self.tasks.join_next().await.is_some() {}
         if let Err(error) = self.node.raft.shutdown().await {
-            tracing::warn!(%error, "Raft did not end cleanly");
+            tracing::warn!(%error, "Raft did not shut down cleanly");
         }
         self.node.peers.close();
         let log = self.log;

@@ -27,17 +27,17 @@ pub enum PkiError {
     /// replacing a certificate would lock out its owner.
     #[error("{} exists already; choose an empty folder, or another name", .0.display())]
     Exists(PathBuf),
-    #[error("the certificate of {who} could not be made: {error}")]
+    #[error("cannot create the certificate of {who}: {error}")]
     Certificate {
         /// The principal, or the CA's name.
         who: String,
         error: rcgen::Error,
     },
-    #[error("{} holds no Ed25519 key in 64 hexadecimal digits", .0.display())]
+    #[error("{} does not contain an Ed25519 key of 64 hexadecimal digits", .0.display())]
     Key(PathBuf),
-    #[error("the system gave no randomness for the permit-signing key")]
+    #[error("cannot generate the permit-signing key: the system's random number generator failed")]
     Randomness,
-    #[error("the CA is no certificate: {0}")]
+    #[error("the CA is not a valid certificate: {0}")]
     NoCertificate(String),
 }
 
@@ -105,7 +105,7 @@ pub const GATEWAY_TLS: &str = "gateway-tls";
 /// names no principal, so the coordinator accepts no commands with it.
 ///
 /// # Errors
-/// Returns an error if `dir` does not contain `ca.pem` and `ca.key`, or a host is no name or address.
+/// Returns an error if `dir` does not contain `ca.pem` and `ca.key`, or a host is not a valid name or address.
 pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
     let issuer = issuer(dir)?;
     let failed = |error| PkiError::Certificate { who: GATEWAY_TLS.to_owned(), error };
@@ -140,10 +140,10 @@ fn certify(dir: &Path, issuer: &Issuer<'_, KeyPair>, principal: &Principal, host
 }
 
 /// Creates a new permit-signing key. The old one is kept next to it, with the suffix
-/// `name_of_the_old`.
-pub fn replace_signing_key(dir: &Path, name_of_the_old: &str) -> Result<(), PkiError> {
+/// `old_suffix`.
+pub fn replace_signing_key(dir: &Path, old_suffix: &str) -> Result<(), PkiError> {
     for name in ["permit-signing.key", "permit-verify.pub"] {
-        let (from, to) = (dir.join(name), dir.join(format!("{name}.{name_of_the_old}")));
+        let (from, to) = (dir.join(name), dir.join(format!("{name}.{old_suffix}")));
         fs::copy(&from, to).map_err(|error| PkiError::Io { path: from, error })?;
     }
     new_signing_key(dir)
@@ -254,7 +254,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     #[test]
-    fn every_principal_gets_a_certificate_that_names_it_and_a_key_nobody_else_reads() {
+    fn creates_certificate_and_private_key_per_principal() {
         let dir = tempfile::tempdir().unwrap();
         let all = [Principal::Node(1), Principal::Agent(AgentKind::Sre), Principal::Human("kim/../x".into())];
         init(dir.path(), &all, &["coordinator.example".into()]).unwrap();
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn more_certificates_come_from_the_same_ca_and_none_is_replaced() {
+    fn issue_uses_the_same_ca_and_replaces_nothing() {
         let dir = tempfile::tempdir().unwrap();
         init_demo(dir.path(), &[Principal::Node(1)], &[]).unwrap();
         let ca = fs::read(dir.path().join("ca.pem")).unwrap();
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn the_gateways_tls_certificate_is_replaced_and_names_nobody() {
+    fn gateway_tls_certificate_is_replaceable_and_names_no_principal() {
         let dir = tempfile::tempdir().unwrap();
         init(dir.path(), &[Principal::Gateway], &[]).unwrap();
         let issue = || {
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_demonstration_ca_is_known_as_one() {
+    fn recognises_demonstration_ca() {
         let dir = tempfile::tempdir().unwrap();
         init_demo(&dir.path().join("demo"), &[], &[]).unwrap();
         init(&dir.path().join("real"), &[], &[]).unwrap();

@@ -26,11 +26,11 @@ pub enum Fault {
     TokenFromLocalCounter,
     /// Forwards a command with another request id.
     ForwardedUnderNewId,
-    /// Lets a restarted leader continue in its old term. (This was a real bug.)
+    /// Lets a restarted leader continue in its old term.
     LeaderRestored,
-    /// Does not rewrite the last log file on start. (This was a real bug.)
+    /// Does not rewrite the last log file on start.
     LastFileTrusted,
-    /// Writes the commit hint even after the log has failed. (This was a real bug.)
+    /// Writes the commit hint even after the log has failed.
     HintAfterFailure,
 }
 

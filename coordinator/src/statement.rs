@@ -20,7 +20,7 @@ fn unusable(why: impl std::fmt::Display) -> TlsError {
 }
 
 impl Identity {
-    /// Signs a statement. The statement must begin with its purpose, so that its signature counts for nothing else.
+    /// Signs a statement. The statement must begin with its purpose, so that the signature cannot be reused for another purpose.
     ///
     /// # Errors
     /// Returns an error if the key cannot sign.
@@ -33,10 +33,10 @@ impl Identity {
         Ok(parts.join("."))
     }
 
-    /// Returns who has signed the statement. The signer's certificate must be of the same CA as this one, as in a connection.
+    /// Returns the principal that signed the statement. Its certificate must come from this identity's CA, as for a TLS connection.
     ///
     /// # Errors
-    /// Returns an error if the certificate is not valid now, or the signature is not of this statement.
+    /// Returns an error if the certificate is not valid now, or the signature does not match the statement.
     pub fn signer_of(&self, statement: &[u8], signature: &str) -> Result<Principal, TlsError> {
         if signature.len() > TEXT_MAX {
             return Err(unusable("the signature is too long"));
@@ -52,7 +52,7 @@ impl Identity {
         let (_, parsed) = x509_parser::parse_x509_certificate(&certificate).map_err(unusable)?;
         let key = parsed.public_key().subject_public_key.data.as_ref();
         if !algorithms.all.iter().any(|algorithm| algorithm.verify_signature(key, statement, signature).is_ok()) {
-            return Err(unusable("the signature is not of this statement"));
+            return Err(unusable("the signature does not match the statement"));
         }
         principal_of(&certificate)
     }
@@ -64,7 +64,7 @@ mod tests {
     use crate::pki;
 
     #[test]
-    fn a_statement_is_of_the_person_whose_key_signed_it() {
+    fn identifies_signer_and_rejects_forgeries() {
         let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let [kim, dashboard] = [Principal::Human("kim".into()), Principal::Dashboard];
         for dir in [&ours, &theirs] {

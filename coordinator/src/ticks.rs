@@ -1,7 +1,7 @@
 //! The leader's clock ticks.
 
 use crate::api::Node;
-use crate::raft::{Host, Written};
+use crate::raft::{Host, EncodedRequest};
 use openraft::type_config::TypeConfigExt as _;
 use picket_core::coordination::{Command, Request};
 use picket_core::ids::{Principal, RequestId};
@@ -31,7 +31,7 @@ pub async fn propose_ticks<C: Host>(node: Arc<Node<C>>, every_ms: u64, boot: Str
         if node.machine.bytes_since_snapshot() > SNAPSHOT_BYTES
             && let Err(error) = node.raft.trigger().snapshot().await
         {
-            tracing::debug!(%error, "a snapshot was not begun");
+            tracing::debug!(%error, "failed to start a snapshot");
         }
         let leads = node.raft.is_leader();
         metrics::gauge!("picket_coordinator_leads").set(if leads { 1.0 } else { 0.0 });
@@ -40,15 +40,15 @@ pub async fn propose_ticks<C: Host>(node: Arc<Node<C>>, every_ms: u64, boot: Str
         }
         count += 1;
         let request = Request { request_id: RequestId(format!("{boot}-{count}")), command: Command::Tick };
-        let written = Written::new(&request).map_err(|e| e.to_string());
-        match written.and_then(|tick| node.proposes(Principal::Node(node.id), tick).map_err(|e| e.to_string())) {
+        let encoded = EncodedRequest::new(&request).map_err(|e| e.to_string());
+        match encoded.and_then(|tick| node.to_log_command(Principal::Node(node.id), tick).map_err(|e| e.to_string())) {
             // Wait for each commit: without a quorum, ticks would pile up in the log.
             Ok(proposed) => {
                 if let Err(error) = node.raft.client_write(proposed).await {
                     tracing::debug!(%error, "a tick was not committed");
                 }
             }
-            Err(error) => tracing::error!(%error, "a tick could not be written"),
+            Err(error) => tracing::error!(%error, "cannot serialise a tick"),
         }
     }
 }

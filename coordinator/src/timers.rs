@@ -39,7 +39,7 @@ impl RaftTimers {
     /// Returns the timers of one node. Nodes build their snapshots at different intervals, so that
     /// usually only one of them is busy with it.
     #[must_use]
-    pub fn of_node(&self, id: u64) -> Self {
+    pub fn for_node(&self, id: u64) -> Self {
         Self { snapshot_every: self.snapshot_every + self.snapshot_every / 8 * (id % 4), ..self.clone() }
     }
 

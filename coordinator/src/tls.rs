@@ -24,7 +24,7 @@ pub enum TlsError {
     Unusable(String),
     /// The certificate's common name is not a principal.
     #[error("the peer's certificate names no principal: {0}")]
-    Nobody(String),
+    NoPrincipal(String),
 }
 
 /// A certificate with its key and CA.
@@ -112,11 +112,11 @@ impl Identity {
 /// # Errors
 /// Returns an error if the common name is not a principal.
 pub fn principal_of(certificate: &CertificateDer<'_>) -> Result<Principal, TlsError> {
-    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).map_err(|e| TlsError::Nobody(e.to_string()))?;
+    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).map_err(|e| TlsError::NoPrincipal(e.to_string()))?;
     let mut names = parsed.subject().iter_common_name();
-    let name = names.next().and_then(|n| n.as_str().ok()).ok_or_else(|| TlsError::Nobody("it has no common name".to_owned()))?;
+    let name = names.next().and_then(|n| n.as_str().ok()).ok_or_else(|| TlsError::NoPrincipal("it has no common name".to_owned()))?;
     if names.next().is_some() {
-        return Err(TlsError::Nobody("it has several common names".to_owned()));
+        return Err(TlsError::NoPrincipal("it has several common names".to_owned()));
     }
-    name.parse().map_err(TlsError::Nobody)
+    name.parse().map_err(TlsError::NoPrincipal)
 }

@@ -1,10 +1,10 @@
 //! Calls to the coordinator. Each call has a deadline and is retried on other nodes
 //! under the same request id.
 
-use crate::errors::Attempt;
+use crate::errors::FailedAttempt;
 use crate::identity;
-use crate::line::{CallError, DIAL_TIMEOUT, Line, tls_for_lines};
-use crate::once::OnceIds;
+use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, command_connector};
+use crate::once::SingleUseIds;
 use crate::route::Route;
 use bytes::Bytes;
 use picket_coordinator_transport::client::{COMMAND_MAX_BYTES, answer, read_answer};
@@ -63,11 +63,11 @@ impl std::fmt::Debug for CoordinatorClient {
 struct Inner {
     http: reqwest::Client,
     /// One per node, in the order of `route`.
-    lines: Vec<Line>,
+    connections: Vec<NodeConnection>,
     route: Route,
     timeout: Duration,
     jitter: Mutex<rand::rngs::SmallRng>,
-    once: OnceIds,
+    once: SingleUseIds,
 }
 
 /// A call, independent of the attempts made for it.
@@ -106,7 +106,7 @@ impl CoordinatorClient {
             return Err(refused("no endpoint is configured; name at least one `host:port`".to_owned()));
         }
         let tls = identity::tls(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
-        let for_lines = tls_for_lines(&tls);
+        let connector = command_connector(&tls);
         let http = reqwest::Client::builder()
             .use_preconfigured_tls(tls)
             .https_only(true)
@@ -124,14 +124,14 @@ impl CoordinatorClient {
         let random = || {
             let mut bytes = [0; 8];
             let filled = rustls::crypto::ring::default_provider().secure_random.fill(&mut bytes);
-            filled.map(|()| u64::from_le_bytes(bytes)).map_err(|_| refused("no randomness".to_owned()))
+            filled.map(|()| u64::from_le_bytes(bytes)).map_err(|_| refused("the system's random number generator failed".to_owned()))
         };
         let jitter = Mutex::new(rand::rngs::SmallRng::seed_from_u64(random()?));
         let timeout = Duration::from_millis(config.request_timeout_ms.max(1));
-        let once = OnceIds::new(format!("once-{:016x}", random()?));
+        let once = SingleUseIds::new(format!("once-{:016x}", random()?));
         let route = Route::new(&config.endpoints);
-        let lines = route.addresses().map(|address| Line::new(address, for_lines.clone())).collect();
-        Ok(Self { inner: Arc::new(Inner { http, lines, route, timeout, jitter, once }) })
+        let connections = route.addresses().map(|address| NodeConnection::new(address, connector.clone())).collect();
+        Ok(Self { inner: Arc::new(Inner { http, connections, route, timeout, jitter, once }) })
     }
 
     /// Creates a client for `principal` from a directory made by `picket`'s PKI command, with a
@@ -176,23 +176,23 @@ impl CoordinatorClient {
     /// # Errors
     /// Same as [`Coordinator::submit`].
     pub async fn submit_once(&self, command: Command) -> PortResult<Answer> {
-        let id = self.draw_id();
+        let id = self.next_id();
         let answer = self.submit(id.clone(), command).await?;
-        self.is_answered(id);
+        self.mark_answered(id);
         Ok(answer)
     }
 
     /// Returns a new, unique request id.
-    pub(crate) fn draw_id(&self) -> RequestId {
-        self.inner.once.draw()
+    pub(crate) fn next_id(&self) -> RequestId {
+        self.inner.once.generate()
     }
 
     /// Marks a request id as answered. The coordinator may forget it, so it must not be used again.
-    pub(crate) fn is_answered(&self, id: RequestId) {
-        if let Some(forget) = self.inner.once.answered(id) {
+    pub(crate) fn mark_answered(&self, id: RequestId) {
+        if let Some(forget) = self.inner.once.record_answer(id) {
             let client = self.clone();
             // If this fails, the coordinator drops the answers once they are old enough.
-            let _forgetting = tokio::spawn(async move { client.submit(client.draw_id(), forget).await });
+            let _forgetting = tokio::spawn(async move { client.submit(client.next_id(), forget).await });
         }
     }
 
@@ -235,7 +235,7 @@ impl CoordinatorClient {
                 let unknown = maybe_done && !matches!(call, Call::Read { .. });
                 return Err(if unknown { PortError::Timeout { what: name } } else { attempt.error });
             }
-            tracing::debug!(call = name, endpoint = route.url(node), error = %attempt.error, "trying again");
+            tracing::debug!(call = name, endpoint = route.url(node), error = %attempt.error, "retrying the call");
             tokio::time::sleep(pause).await;
             pause_ms = (pause_ms * 2).min(BACKOFF_MAX_MS);
             node = route.after(node);
@@ -251,7 +251,7 @@ impl CoordinatorClient {
         Duration::from_millis(asked + pause_ms / 2 + jitter / 2)
     }
 
-    async fn attempt(&self, call: &Call<'_>, name: &str, node: usize, timeout: Duration, max_bytes: usize) -> Result<Vec<u8>, Attempt> {
+    async fn attempt(&self, call: &Call<'_>, name: &str, node: usize, timeout: Duration, max_bytes: usize) -> Result<Vec<u8>, FailedAttempt> {
         let route = &self.inner.route;
         let url = format!("{}{}", route.url(node), call.path());
         let request = match call {
@@ -259,45 +259,45 @@ impl CoordinatorClient {
             Call::ChangeMembers(body) => self.inner.http.post(url).json(body),
             Call::Read { query, .. } => self.inner.http.get(url).query(query),
         };
-        let broke_off = |e: reqwest::Error| {
-            route.failed(node, Instant::now());
-            Attempt::of_http(&e, name, route.url(node))
+        let on_error = |e: reqwest::Error| {
+            route.record_failure(node, Instant::now());
+            FailedAttempt::from_http_error(&e, name, route.url(node))
         };
-        let mut response = request.timeout(timeout).send().await.map_err(broke_off)?;
+        let mut response = request.timeout(timeout).send().await.map_err(on_error)?;
         let status = response.status();
         let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(broke_off)? {
+        while let Some(chunk) = response.chunk().await.map_err(on_error)? {
             if body.len() + chunk.len() > max_bytes {
-                let why = format!("the answer is longer than {max_bytes} bytes; ask for less");
-                return Err(Attempt { error: PortError::Refused { what: name.to_owned(), why }, retry: false, maybe_done: true });
+                let why = format!("the response exceeds {max_bytes} bytes; request less data");
+                return Err(FailedAttempt { error: PortError::Refused { what: name.to_owned(), why }, retry: false, maybe_done: true });
             }
             body.extend_from_slice(&chunk);
         }
         if !status.is_success() {
-            return Err(Attempt::of_status(status.as_u16(), &body, name));
+            return Err(FailedAttempt::from_status(status.as_u16(), &body, name));
         }
-        route.answered(node, None, Instant::now());
+        route.record_answer(node, None, Instant::now());
         Ok(body)
     }
 
-    async fn attempt_command(&self, text: &Bytes, name: &str, node: usize, timeout: Duration) -> Result<Vec<u8>, Attempt> {
+    async fn attempt_command(&self, text: &Bytes, name: &str, node: usize, timeout: Duration) -> Result<Vec<u8>, FailedAttempt> {
         let route = &self.inner.route;
-        let answered = self.inner.lines[node].submit(text, timeout).await.map_err(|error| {
-            route.failed(node, Instant::now());
+        let answered = self.inner.connections[node].submit(text, timeout).await.map_err(|error| {
+            route.record_failure(node, Instant::now());
             match error {
-                CallError::Dial(error) => Attempt::of_dial(&error, name, route.url(node)),
-                CallError::Lost(lost) => Attempt::of_lost(lost, name, route.url(node)),
+                CallError::Dial(error) => FailedAttempt::from_dial_error(&error, name, route.url(node)),
+                CallError::Failed(lost) => FailedAttempt::from_call_failure(lost, name, route.url(node)),
             }
         })?;
-        let Some((leader, said)) = read_answer(answered.body) else {
-            return Err(Attempt::of_status(502, &[], name));
+        let Some((leader, payload)) = read_answer(answered.body) else {
+            return Err(FailedAttempt::from_status(502, &[], name));
         };
         if answered.kind != answer::DONE {
-            let (status, problem) = said.split_first_chunk().map_or((502, &[][..]), |(status, json)| (u16::from_le_bytes(*status), json));
-            return Err(Attempt::of_status(status, problem, name));
+            let (status, problem) = payload.split_first_chunk().map_or((502, &[][..]), |(status, json)| (u16::from_le_bytes(*status), json));
+            return Err(FailedAttempt::from_status(status, problem, name));
         }
-        route.answered(node, leader.as_deref(), Instant::now());
-        Ok(said.into())
+        route.record_answer(node, leader.as_deref(), Instant::now());
+        Ok(payload.into())
     }
 }
 
@@ -307,7 +307,7 @@ impl Coordinator for CoordinatorClient {
         let refused = |why: String| PortError::Refused { what: format!("submit {}", request.request_id), why };
         let text = serde_json::to_vec(&request).map_err(|e| refused(e.to_string()))?;
         if text.len() > COMMAND_MAX_BYTES {
-            return Err(refused(format!("a command has at most {COMMAND_MAX_BYTES} bytes, and this one {}", text.len())));
+            return Err(refused(format!("the command exceeds the limit of {COMMAND_MAX_BYTES} bytes: it has {}", text.len())));
         }
         self.call(&Call::Submit { id: &request.request_id, text: text.into() }).await
     }

@@ -6,7 +6,7 @@ mod client;
 mod errors;
 pub mod guard;
 mod identity;
-mod line;
+mod connection;
 mod membership;
 mod once;
 mod route;

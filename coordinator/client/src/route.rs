@@ -6,13 +6,13 @@ use tokio::time::Instant;
 
 /// For this long after a failure, a node is called last, even if another node names it as the
 /// leader: that node may be able to reach it while this client cannot.
-const SHUNNED: Duration = Duration::from_secs(5);
+const AVOID_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 /// The configured nodes and what the client knows about them.
 #[derive(Debug)]
 pub(crate) struct Route {
     endpoints: Vec<Endpoint>,
-    known: Mutex<Known>,
+    state: Mutex<RouteState>,
 }
 
 #[derive(Debug)]
@@ -23,14 +23,14 @@ struct Endpoint {
 }
 
 #[derive(Debug)]
-struct Known {
+struct RouteState {
     first: usize,
     failed: Vec<Option<Instant>>,
 }
 
-impl Known {
-    fn shuns(&self, node: usize, now: Instant) -> bool {
-        self.failed[node].is_some_and(|at| now.duration_since(at) < SHUNNED)
+impl RouteState {
+    fn failed_recently(&self, node: usize, now: Instant) -> bool {
+        self.failed[node].is_some_and(|at| now.duration_since(at) < AVOID_AFTER_FAILURE)
     }
 }
 
@@ -43,21 +43,21 @@ impl Route {
         };
         Self {
             endpoints: addresses.iter().map(endpoint).collect(),
-            known: Mutex::new(Known { first: 0, failed: vec![None; addresses.len()] }),
+            state: Mutex::new(RouteState { first: 0, failed: vec![None; addresses.len()] }),
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, RouteState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the node to call first: the last known leader, or the next node
     /// that did not fail recently.
     pub(crate) fn first(&self, now: Instant) -> usize {
-        let known = self.known();
+        let state = self.state();
         let nodes = self.endpoints.len();
-        let mut in_turn = (0..nodes).map(|n| (known.first + n) % nodes);
-        in_turn.find(|node| !known.shuns(*node, now)).unwrap_or(known.first)
+        let mut in_turn = (0..nodes).map(|n| (state.first + n) % nodes);
+        in_turn.find(|node| !state.failed_recently(*node, now)).unwrap_or(state.first)
     }
 
     /// Returns the node to try after `node`.
@@ -76,16 +76,16 @@ impl Route {
     }
 
     /// Records an answer. `leader` is the leader's address if the node named another one.
-    pub(crate) fn answered(&self, node: usize, leader: Option<&str>, now: Instant) {
+    pub(crate) fn record_answer(&self, node: usize, leader: Option<&str>, now: Instant) {
         let named = leader.and_then(|address| self.endpoints.iter().position(|e| e.address == address));
-        let mut known = self.known();
-        known.failed[node] = None;
-        known.first = named.filter(|n| !known.shuns(*n, now)).unwrap_or(node);
+        let mut state = self.state();
+        state.failed[node] = None;
+        state.first = named.filter(|n| !state.failed_recently(*n, now)).unwrap_or(node);
     }
 
     /// Records that the node did not answer.
-    pub(crate) fn failed(&self, node: usize, now: Instant) {
-        self.known().failed[node] = Some(now);
+    pub(crate) fn record_failure(&self, node: usize, now: Instant) {
+        self.state().failed[node] = Some(now);
     }
 }
 
@@ -94,39 +94,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_leader_is_asked_first_once_somebody_has_named_it() {
+    fn prefers_the_known_leader() {
         let route = Route::new(&["a:1".into(), "https://b:2/".into(), "c:3".into()]);
         let now = Instant::now();
         assert_eq!((route.first(now), route.url(1)), (0, "https://b:2"));
-        route.answered(0, Some("b:2"), now);
+        route.record_answer(0, Some("b:2"), now);
         assert_eq!(route.first(now), 1);
-        route.answered(1, None, now);
-        assert_eq!(route.first(now), 1, "it leads itself");
-        route.answered(2, Some("nobody:4"), now);
+        route.record_answer(1, None, now);
+        assert_eq!(route.first(now), 1, "the answering node is the leader");
+        route.record_answer(2, Some("nobody:4"), now);
         assert_eq!(route.first(now), 2, "an address that was not configured is not called");
         assert_eq!((route.after(1), route.after(2)), (2, 0));
     }
 
     #[test]
-    fn a_leader_that_only_others_reach_is_left_to_them_for_a_while() {
+    fn avoids_unreachable_leader_for_a_while() {
         let route = Route::new(&["a:1".into(), "b:2".into()]);
         let now = Instant::now();
-        route.failed(1, now);
-        route.answered(0, Some("b:2"), now);
+        route.record_failure(1, now);
+        route.record_answer(0, Some("b:2"), now);
         assert_eq!(route.first(now), 0);
-        route.answered(0, Some("b:2"), now + SHUNNED);
-        assert_eq!(route.first(now + SHUNNED), 1);
+        route.record_answer(0, Some("b:2"), now + AVOID_AFTER_FAILURE);
+        assert_eq!(route.first(now + AVOID_AFTER_FAILURE), 1);
     }
 
     #[test]
-    fn who_did_not_answer_is_asked_first_only_when_there_is_nobody_else() {
+    fn tries_failed_nodes_last() {
         let route = Route::new(&["a:1".into(), "b:2".into(), "c:3".into()]);
         let now = Instant::now();
-        route.failed(0, now);
-        assert_eq!((route.first(now), route.first(now + SHUNNED)), (1, 0));
-        route.failed(1, now);
+        route.record_failure(0, now);
+        assert_eq!((route.first(now), route.first(now + AVOID_AFTER_FAILURE)), (1, 0));
+        route.record_failure(1, now);
         assert_eq!(route.first(now), 2);
-        route.failed(2, now);
+        route.record_failure(2, now);
         assert_eq!(route.first(now), 0);
     }
 }

@@ -72,7 +72,7 @@ impl<C: Coordinator> LedgerWatch<C> {
                 }
                 Err(error @ (PortError::Unavailable { .. } | PortError::Timeout { .. } | PortError::Full { .. })) => {
                     if !std::mem::replace(&mut self.failing, true) {
-                        tracing::warn!(%error, revision = self.revision, "the ledger's watch is interrupted; it goes on where it was");
+                        tracing::warn!(%error, revision = self.revision, "the ledger watch was interrupted; resuming from the last revision");
                     }
                     tokio::time::sleep(PAUSE).await;
                 }

@@ -1,9 +1,9 @@
 //! Route for downloading a backup of the whole state.
 
 use super::error::Problem;
-use super::openapi::{Described, Operation};
+use super::openapi::{DocumentedRoute, Operation};
 use super::{Caller, Node, reads};
-use crate::backup::{Backup, Taken};
+use crate::backup::{Backup, BackupMetadata};
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
@@ -14,22 +14,22 @@ use std::sync::Arc;
 
 const WHAT: &str = "backup";
 
-pub(super) fn described() -> Vec<Described> {
-    let operation = Operation::get::<Vec<u8>>("The whole state, in the form of a backup's file; for people alone.").bytes();
-    vec![Described { path: "/v1/backup", handler: get(backup), operation: operation.problems(&[403, 429, 503]) }]
+pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
+    let operation = Operation::get::<Vec<u8>>("Downloads the whole state as a backup file. Requires a human principal.").bytes();
+    vec![DocumentedRoute { path: "/v1/backup", handler: get(backup), operation: operation.problems(&[403, 429, 503]) }]
 }
 
 /// Returns the state as a backup file. The read is linearizable: the backup contains everything
 /// committed before the call.
 async fn backup(State(node): State<Arc<Node>>, Caller(principal): Caller) -> Result<Response, Problem> {
     if !matches!(principal, Principal::Human(_)) {
-        return Err(Problem::forbidden(WHAT, format!("{principal} may not take a backup: it takes a person")));
+        return Err(Problem::forbidden(WHAT, format!("{principal} may not take a backup: this requires a human principal")));
     }
-    let _turn = node.backing_up.try_acquire().map_err(|_| Problem::full(WHAT))?;
+    let _permit = node.backing_up.try_acquire().map_err(|_| Problem::full(WHAT))?;
     reads::linearize(&node, WHAT).await?;
     let state = node.machine.read(Clone::clone);
     let status = state.status();
-    let taken = Taken {
+    let taken = BackupMetadata {
         cluster_id: node.cluster_id.clone(),
         permit_key: hex::encode(node.signing_key.verifying_key().to_bytes()),
         taken_at: status.now,

@@ -6,17 +6,17 @@ use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The body of every answer that is not a success.
+/// The body of every error response.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
-    /// HTTP status; carried along when a follower passes on what the leader said.
+    /// HTTP status. It is preserved when a follower relays the leader's error.
     #[serde(skip)]
     pub status: u16,
-    /// Which call or object.
+    /// The call or object that the error is about.
     pub what: String,
-    /// Why, and what to do.
+    /// The cause of the error and how to fix it.
     pub why: String,
-    /// When to try again.
+    /// How long to wait before retrying, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub retry_after_ms: Option<u64>,
 }
@@ -58,14 +58,14 @@ impl Problem {
 
     /// 504: the deadline passed. The command may still have been applied.
     pub fn timeout(what: &str) -> Self {
-        Self::new(StatusCode::GATEWAY_TIMEOUT, what, "no answer within the deadline; ask again with the same request id")
+        Self::new(StatusCode::GATEWAY_TIMEOUT, what, "no answer within the deadline; retry with the same request id")
     }
 
     /// 429: too many calls in progress.
     pub fn full(what: &str) -> Self {
         Self {
             retry_after_ms: Some(100),
-            ..Self::new(StatusCode::TOO_MANY_REQUESTS, what, "as many calls as this node takes at once are in progress")
+            ..Self::new(StatusCode::TOO_MANY_REQUESTS, what, "too many calls are in progress on this node")
         }
     }
 
@@ -94,12 +94,12 @@ impl Problem {
     }
 
     /// Decodes what [`Self::to_bytes`] wrote.
-    pub fn of_bytes(bytes: &[u8]) -> Self {
+    pub fn from_bytes(bytes: &[u8]) -> Self {
         let read = bytes.split_first_chunk().and_then(|(status, json)| {
             let problem: Self = serde_json::from_slice(json).ok()?;
             Some(Self { status: u16::from_le_bytes(*status), ..problem })
         });
-        read.unwrap_or_else(|| Self::unavailable("another node", "it answered something that does not parse"))
+        read.unwrap_or_else(|| Self::unavailable("another node", "its error response cannot be parsed"))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Accepts connections. The TLS handshake identifies the caller before any request is read.
 
-use super::places::Places;
+use super::slots::ConnectionSlots;
 use super::{Caller, Node, client_calls, node_calls};
 use crate::raft::wire::ALPN;
 use crate::tls::principal_of;
@@ -30,7 +30,7 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 pub async fn run(listener: TcpListener, tls: Arc<rustls::ServerConfig>, node: Arc<Node>, stop: CancellationToken) {
     let router = super::router(node.clone());
     let acceptor = TlsAcceptor::from(tls);
-    let (handshakes, places) = (Arc::new(Semaphore::new(HANDSHAKES_MAX)), Places::default());
+    let (handshakes, slots) = (Arc::new(Semaphore::new(HANDSHAKES_MAX)), ConnectionSlots::default());
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -39,12 +39,12 @@ pub async fn run(listener: TcpListener, tls: Arc<rustls::ServerConfig>, node: Ar
             accepted = accept(&listener, &handshakes) => accepted,
         };
         let Some((stream, handshake)) = accepted else { continue };
-        let (acceptor, router, node, places) = (acceptor.clone(), router.clone(), node.clone(), places.clone());
+        let (acceptor, router, node, slots) = (acceptor.clone(), router.clone(), node.clone(), slots.clone());
         connections.spawn(async move {
-            let ended = match shake_hands(stream, acceptor).await {
+            let ended = match tls_handshake(stream, acceptor).await {
                 Ok((stream, caller)) => {
                     drop(handshake);
-                    connection(stream, caller, &places, router, node).await
+                    connection(stream, caller, &slots, router, node).await
                 }
                 Err(why) => Err(why),
             };
@@ -70,22 +70,22 @@ async fn accept(listener: &TcpListener, handshakes: &Arc<Semaphore>) -> Option<(
     }
 }
 
-async fn shake_hands(stream: TcpStream, acceptor: TlsAcceptor) -> Result<(TlsStream<TcpStream>, Caller), String> {
+async fn tls_handshake(stream: TcpStream, acceptor: TlsAcceptor) -> Result<(TlsStream<TcpStream>, Caller), String> {
     stream.set_nodelay(true).map_err(|e| e.to_string())?;
     let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream))
         .await
-        .map_err(|_| "the handshake took too long".to_owned())?
+        .map_err(|_| "the handshake timed out".to_owned())?
         .map_err(|e| format!("the handshake failed: {e}"))?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let certificate = certificates.first().ok_or("no certificate was shown")?;
+    let certificate = certificates.first().ok_or("the peer presented no certificate")?;
     let caller = Caller(principal_of(certificate).map_err(|e| e.to_string())?);
     Ok((stream, caller))
 }
 
-async fn connection(stream: TlsStream<TcpStream>, caller: Caller, places: &Places, router: Router, node: Arc<Node>) -> Result<(), String> {
-    let Some(_place) = places.take(&caller.0) else {
+async fn connection(stream: TlsStream<TcpStream>, caller: Caller, slots: &ConnectionSlots, router: Router, node: Arc<Node>) -> Result<(), String> {
+    let Some(_slot) = slots.take(&caller.0) else {
         metrics::counter!("picket_coordinator_connections_refused_total").increment(1);
-        return Err(format!("{} has too many connections, or everybody together has", caller.0));
+        return Err(format!("the connection limit for {} or for all clients is reached", caller.0));
     };
     match stream.get_ref().1.alpn_protocol() {
         Some(ALPN) => return node_calls::serve(node, &caller.0, stream).await,

@@ -1,7 +1,7 @@
 //! Routes to list the group's members and to change them.
 
 use super::error::Problem;
-use super::openapi::{Described, Operation};
+use super::openapi::{DocumentedRoute, Operation};
 use super::peer_calls::PeerCalls as _;
 use super::{Caller, Node, READ_TIMEOUT};
 use crate::membership;
@@ -14,18 +14,18 @@ use std::sync::Arc;
 
 const WHAT: &str = "members";
 
-pub(super) fn described() -> Vec<Described> {
+pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
     let path = "/v1/members";
     vec![
-        Described {
+        DocumentedRoute {
             path,
             handler: get(members),
-            operation: Operation::get::<MembersView>("The coordinator's nodes, as the leader sees them.").problems(&[429]),
+            operation: Operation::get::<MembersView>("Lists the coordinator's nodes, as the leader sees them.").problems(&[429]),
         },
-        Described {
+        DocumentedRoute {
             path,
             handler: post(change),
-            operation: Operation::post::<MemberRequest, MembersView>("Changes who the nodes are; for people alone.")
+            operation: Operation::post::<MemberRequest, MembersView>("Changes the group's members. Requires a human principal.")
                 .problems(&[400, 403, 422, 429, 503, 504]),
         },
     ]
@@ -34,7 +34,7 @@ pub(super) fn described() -> Vec<Described> {
 /// Returns the leader's view, because only the leader tracks replication progress. Without a
 /// leader, returns this node's own view.
 async fn members(State(node): State<Arc<Node>>, Caller(_): Caller) -> Result<Json<MembersView>, Problem> {
-    let _place = node.calls.try_acquire().map_err(|_| Problem::full(WHAT))?;
+    let _slot = node.calls.try_acquire().map_err(|_| Problem::full(WHAT))?;
     let seen_by_leader = match node.leader().await.filter(|leader| *leader != node.id) {
         Some(leader) => node.peers.members(leader, READ_TIMEOUT).await.ok(),
         None => None,
@@ -43,7 +43,7 @@ async fn members(State(node): State<Arc<Node>>, Caller(_): Caller) -> Result<Jso
 }
 
 async fn change(State(node): State<Arc<Node>>, Caller(principal): Caller, body: Bytes) -> Result<Json<MembersView>, Problem> {
-    let _place = node.calls.try_acquire().map_err(|_| Problem::full(WHAT))?;
+    let _slot = node.calls.try_acquire().map_err(|_| Problem::full(WHAT))?;
     let request: MemberRequest = serde_json::from_slice(&body).map_err(|e| Problem::bad_request(WHAT, e.to_string()))?;
     membership::change(&node, principal, request).await.map(Json)
 }

@@ -9,14 +9,14 @@ mod member_routes;
 mod node_calls;
 mod openapi;
 pub mod peer_calls;
-mod places;
+mod slots;
 pub mod reads;
 mod rules;
 mod submitted;
 pub mod writes;
 
 use crate::raft::machine::Machine;
-use crate::raft::{Host, Proposed, TypeConfig, Written};
+use crate::raft::{Host, LogCommand, TypeConfig, EncodedRequest};
 use axum::Router;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -62,7 +62,7 @@ pub struct Node<C: Host = TypeConfig> {
     /// The time that this node proposes while it leads.
     pub clock: Clock,
     /// The user's Cedar rules.
-    pub rules: rules::RuleBook,
+    pub rules: rules::RuleCache,
     /// Set once this node learns that it was removed from the group.
     pub removed: OnceLock<()>,
     /// Allows one backup at a time, because each one copies the whole state.
@@ -93,7 +93,7 @@ impl<C: Host> Node<C> {
             signing_key,
             cluster_id,
             clock,
-            rules: rules::RuleBook::default(),
+            rules: rules::RuleCache::default(),
             removed: OnceLock::new(),
             backing_up: Semaphore::new(1),
             changing_members: Semaphore::new(1),
@@ -105,7 +105,7 @@ impl<C: Host> Node<C> {
     /// Builds the error for a call that needs a leader when this node knows none.
     pub(crate) fn no_leader(&self, what: &str) -> Problem {
         match self.removed.get() {
-            Some(()) => Problem::unavailable(what, format!("node {} was removed from its group: ask another, and end this one", self.id)),
+            Some(()) => Problem::unavailable(what, format!("node {} was removed from its group: use another node and shut this one down", self.id)),
             None => Problem::unavailable(what, "there is no leader at the moment"),
         }
     }
@@ -116,14 +116,13 @@ impl<C: Host> Node<C> {
         if self.removed.get().is_some() { None } else { self.raft.current_leader().await }
     }
 
-    /// Wraps a command for the log, with this node's clock and the term in which it believes to
-    /// lead.
+    /// Wraps a command for the log, with this node's clock and current term.
     ///
     /// # Errors
     /// Returns an error if the command cannot be serialised.
-    pub fn proposes(&self, principal: Principal, written: Written) -> Result<Proposed, postcard::Error> {
+    pub fn to_log_command(&self, principal: Principal, encoded: EncodedRequest) -> Result<LogCommand, postcard::Error> {
         let term = self.raft.metrics().borrow_watched().current_term;
-        Proposed::new(principal, written, Some(Proposer { node: self.id, term }), (self.clock)())
+        LogCommand::new(principal, encoded, Some(Proposer { node: self.id, term }), (self.clock)())
     }
 }
 
@@ -135,7 +134,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
-        parts.extensions.get::<Self>().cloned().ok_or_else(|| Problem::internal("the connection", "it carries no identity"))
+        parts.extensions.get::<Self>().cloned().ok_or_else(|| Problem::internal("the connection", "the caller is not authenticated"))
     }
 }
 

@@ -4,11 +4,11 @@ use super::error::Problem;
 use super::{Node, SNAPSHOT_MAX_BYTES, reads, writes};
 use crate::membership;
 use crate::raft::codec::{self, CodecError};
-use crate::raft::wire::{Forwarded, Greeting, SnapshotHead, answer, ask};
-use crate::raft::{Snapshot, received};
+use crate::raft::wire::{ForwardedCommand, Greeting, SnapshotHeader, answer, call_kind};
+use crate::raft::{Snapshot, validate};
 use bytes::Bytes;
-use picket_coordinator_transport::frame::{self, Frame, Incoming};
-use picket_coordinator_transport::serve::{self, Answered, Working};
+use picket_coordinator_transport::frame::{self, Frame, FrameReader};
+use picket_coordinator_transport::serve::{self, AnswerFrame, AnswerFuture};
 use picket_core::ids::Principal;
 use picket_state_machine::RuleLevel;
 use serde::Serialize;
@@ -24,10 +24,10 @@ const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// Returns why the connection ended, unless the other node closed it normally.
 pub(super) async fn serve(node: Arc<Node>, principal: &Principal, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Result<(), String> {
-    let mut incoming = Incoming::new();
+    let mut incoming = FrameReader::new();
     let greeted = tokio::time::timeout(GREETING_TIMEOUT, async {
         let (call, greeting) = greeting(&mut stream, &mut incoming).await?;
-        let refused = greeting.and_then(|greeting| is_welcome(&node, principal, &greeting)).err();
+        let refused = greeting.and_then(|greeting| check_greeting(&node, principal, &greeting)).err();
         let (kind, why) = refused.as_ref().map_or((answer::DONE, ""), |why| (answer::PROBLEM, why.as_str()));
         let mut out = Vec::new();
         frame::put(&mut out, call, kind, |out: &mut Vec<u8>| {
@@ -40,7 +40,7 @@ pub(super) async fn serve(node: Arc<Node>, principal: &Principal, mut stream: im
         refused.map_or(Ok(()), Err)
     });
     greeted.await.map_err(|_| format!("no greeting within {GREETING_TIMEOUT:?}"))??;
-    incoming.greeted();
+    incoming.allow_large_frames();
     let mut receiving = None;
     // The greeting was accepted, so the principal is a node.
     let Principal::Node(caller) = *principal else { return Ok(()) };
@@ -48,17 +48,17 @@ pub(super) async fn serve(node: Arc<Node>, principal: &Principal, mut stream: im
 }
 
 /// Reads the first frame. Returns its call number and the greeting.
-async fn greeting(stream: &mut (impl AsyncRead + Unpin), incoming: &mut Incoming) -> Result<(u64, Result<Greeting, String>), String> {
+async fn greeting(stream: &mut (impl AsyncRead + Unpin), incoming: &mut FrameReader) -> Result<(u64, Result<Greeting, String>), String> {
     loop {
         if let Some(Frame { call, kind, body }) = incoming.frame().map_err(|e| e.to_string())? {
             let greeting = match kind {
-                ask::GREET => codec::whole(&body).map_err(|e| format!("the greeting does not parse: {e}")),
-                other => Err(format!("a connection begins with a greeting, not with {other}")),
+                call_kind::GREET => codec::decode_exact(&body).map_err(|e| format!("the greeting does not parse: {e}")),
+                other => Err(format!("expected a greeting as the first frame, got kind {other}")),
             };
             return Ok((call, greeting));
         }
         if incoming.read(stream).await.map_err(|e| e.to_string())? == 0 {
-            return Err("it was closed before the greeting".to_owned());
+            return Err("the connection was closed before the greeting".to_owned());
         }
     }
 }
@@ -66,38 +66,38 @@ async fn greeting(stream: &mut (impl AsyncRead + Unpin), incoming: &mut Incoming
 /// Accepts a greeting only if it names the node in the certificate, is addressed to this node, and
 /// carries the same settings digest: nodes with different settings would apply commands
 /// differently.
-fn is_welcome(node: &Node, principal: &Principal, greeting: &Greeting) -> Result<(), String> {
+fn check_greeting(node: &Node, principal: &Principal, greeting: &Greeting) -> Result<(), String> {
     let me = node.id;
     let Principal::Node(caller) = principal else {
-        return Err(format!("this is for nodes of the coordinator, and the certificate says {principal}"));
+        return Err(format!("this protocol is only for nodes of the coordinator, but the certificate belongs to {principal}"));
     };
     if *caller != greeting.from {
-        return Err(format!("the certificate says node {caller}, the greeting node {}", greeting.from));
+        return Err(format!("the certificate belongs to node {caller}, but the greeting names node {}", greeting.from));
     }
     if greeting.to != me {
         return Err(format!("this is node {me}, not node {}: one of the addresses is wrong", greeting.to));
     }
     if greeting.settings != node.peers.settings_digest() {
-        let why = format!("nodes {caller} and {me} have different settings, and would decide differently; start them with the same");
+        let why = format!("nodes {caller} and {me} have different settings and would apply commands differently; start both with the same settings");
         tracing::warn!(why, "another node was refused");
         return Err(why);
     }
     Ok(())
 }
 
-fn done<T: Serialize>(value: &T) -> Answered {
+fn done<T: Serialize>(value: &T) -> AnswerFrame {
     let mut body = Vec::new();
     match codec::put(&mut body, value) {
-        Ok(()) => Answered { kind: answer::DONE, body },
+        Ok(()) => AnswerFrame { kind: answer::DONE, body },
         Err(error) => problem(&Problem::internal("the answer", error.to_string())),
     }
 }
 
-fn problem(problem: &Problem) -> Answered {
-    Answered { kind: answer::PROBLEM, body: problem.to_bytes() }
+fn problem(problem: &Problem) -> AnswerFrame {
+    AnswerFrame { kind: answer::PROBLEM, body: problem.to_bytes() }
 }
 
-fn answered<T: Serialize>(result: Result<T, Problem>) -> Answered {
+fn encode_result<T: Serialize>(result: Result<T, Problem>) -> AnswerFrame {
     result.map_or_else(|e| problem(&e), |value| done(&value))
 }
 
@@ -105,134 +105,134 @@ fn unreadable(what: &str) -> impl FnOnce(CodecError) -> Problem + '_ {
     move |error| Problem::bad_request(what, error.to_string())
 }
 
-fn unsound(what: &str) -> impl FnOnce(String) -> Problem + '_ {
+fn invalid_message(what: &str) -> impl FnOnce(String) -> Problem + '_ {
     move |why| {
-        tracing::warn!(what, why, "another node said what no sound node says");
+        tracing::warn!(what, why, "rejected an invalid Raft message from another node");
         Problem::bad_request(what, why)
     }
 }
 
-fn defect<T, E: std::fmt::Display>(what: &str, result: Result<T, E>) -> Result<T, Problem> {
+fn or_internal_error<T, E: std::fmt::Display>(what: &str, result: Result<T, E>) -> Result<T, Problem> {
     result.map_err(|e| Problem::internal(what, e.to_string()))
 }
 
-fn begin(node: &Arc<Node>, caller: u64, receiving: &mut Option<Receiving>, frame: Frame) -> Working {
+fn begin(node: &Arc<Node>, caller: u64, receiving: &mut Option<PartialSnapshot>, frame: Frame) -> AnswerFuture {
     let Frame { kind, body, .. } = frame;
     match kind {
-        ask::SNAPSHOT_BEGIN => return now(Receiving::begin(&body).map(|begun| *receiving = Some(begun))),
-        ask::SNAPSHOT_CHUNK => return now(Receiving::take(receiving, &body)),
-        ask::SNAPSHOT_END => {
-            let whole = Receiving::end(receiving.take());
+        call_kind::SNAPSHOT_BEGIN => return answer_now(PartialSnapshot::begin(&body).map(|begun| *receiving = Some(begun))),
+        call_kind::SNAPSHOT_CHUNK => return answer_now(PartialSnapshot::take(receiving, &body)),
+        call_kind::SNAPSHOT_END => {
+            let whole = PartialSnapshot::end(receiving.take());
             let node = node.clone();
-            return Box::pin(async move { answered(install(&node, caller, whole).await) });
+            return Box::pin(async move { encode_result(install(&node, caller, whole).await) });
         }
         // These calls act on behalf of other principals, so only current members may send them. A
         // removed node may run anywhere by now.
-        ask::FORWARD | ask::READ_INDEX if !membership::is_member(node, caller) => {
-            return now(Err(Problem::unavailable("a call between nodes", format!("node {caller} is no member of this group"))));
+        call_kind::FORWARD | call_kind::READ_INDEX if !membership::is_member(node, caller) => {
+            return answer_now(Err(Problem::unavailable("a call between nodes", format!("node {caller} is not a member of this group"))));
         }
         _ => {}
     }
     let node = node.clone();
     Box::pin(async move {
         match kind {
-            ask::APPEND => answered(append(&node, caller, body).await),
-            ask::VOTE => answered(vote(&node, caller, &body).await),
-            ask::PRE_VOTE => answered(pre_vote(&node, caller, &body).await),
-            ask::TRANSFER_LEADER => answered(transfer_leader(&node, caller, &body).await),
-            ask::READ_INDEX => answered(reads::read_index(&node, "read").await),
-            ask::MEMBERS => json("members", &membership::view(&node)),
-            ask::RULE_LEVEL => done(&RuleLevel::NEWEST),
-            ask::FORWARD => forward(&node, body).await,
-            other => problem(&Problem::bad_request("a call between nodes", format!("there is no kind {other}"))),
+            call_kind::APPEND => encode_result(append(&node, caller, body).await),
+            call_kind::VOTE => encode_result(vote(&node, caller, &body).await),
+            call_kind::PRE_VOTE => encode_result(pre_vote(&node, caller, &body).await),
+            call_kind::TRANSFER_LEADER => encode_result(transfer_leader(&node, caller, &body).await),
+            call_kind::READ_INDEX => encode_result(reads::read_index(&node, "read").await),
+            call_kind::MEMBERS => json("members", &membership::view(&node)),
+            call_kind::RULE_LEVEL => done(&RuleLevel::NEWEST),
+            call_kind::FORWARD => forward(&node, body).await,
+            other => problem(&Problem::bad_request("a call between nodes", format!("unknown frame kind {other}"))),
         }
     })
 }
 
-fn now(result: Result<(), Problem>) -> Working {
-    let answered = answered(result);
+fn answer_now(result: Result<(), Problem>) -> AnswerFuture {
+    let answered = encode_result(result);
     Box::pin(std::future::ready(answered))
 }
 
-type Said<T> = Result<T, Problem>;
+type CallResult<T> = Result<T, Problem>;
 
-async fn append(node: &Node, caller: u64, body: Bytes) -> Said<impl Serialize + use<>> {
+async fn append(node: &Node, caller: u64, body: Bytes) -> CallResult<impl Serialize + use<>> {
     let message = codec::append(body).map_err(unreadable("append"))?;
-    received::append(caller, &message).map_err(unsound("append"))?;
-    defect("append", node.raft.append_entries(message).await)
+    validate::append(caller, &message).map_err(invalid_message("append"))?;
+    or_internal_error("append", node.raft.append_entries(message).await)
 }
 
-async fn vote(node: &Node, caller: u64, body: &[u8]) -> Said<impl Serialize + use<>> {
-    let asked = codec::whole(body).map_err(unreadable("vote"))?;
-    received::candidate(caller, &asked).map_err(unsound("vote"))?;
-    defect("vote", node.raft.vote(asked).await)
+async fn vote(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {
+    let request = codec::decode_exact(body).map_err(unreadable("vote"))?;
+    validate::candidate(caller, &request).map_err(invalid_message("vote"))?;
+    or_internal_error("vote", node.raft.vote(request).await)
 }
 
-async fn pre_vote(node: &Node, caller: u64, body: &[u8]) -> Said<impl Serialize + use<>> {
-    let asked = codec::whole(body).map_err(unreadable("pre-vote"))?;
-    received::candidate(caller, &asked).map_err(unsound("pre-vote"))?;
-    defect("pre-vote", node.raft.pre_vote(asked).await)
+async fn pre_vote(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {
+    let request = codec::decode_exact(body).map_err(unreadable("pre-vote"))?;
+    validate::candidate(caller, &request).map_err(invalid_message("pre-vote"))?;
+    or_internal_error("pre-vote", node.raft.pre_vote(request).await)
 }
 
-async fn transfer_leader(node: &Node, caller: u64, body: &[u8]) -> Said<impl Serialize + use<>> {
-    let asked = codec::whole(body).map_err(unreadable("transfer"))?;
-    received::transfer(caller, &asked).map_err(unsound("transfer"))?;
-    defect("transfer", node.raft.handle_transfer_leader(asked).await)
+async fn transfer_leader(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {
+    let request = codec::decode_exact(body).map_err(unreadable("transfer"))?;
+    validate::transfer(caller, &request).map_err(invalid_message("transfer"))?;
+    or_internal_error("transfer", node.raft.handle_transfer_leader(request).await)
 }
 
 /// Proposes a command that a follower passed on. The follower took the principal from a certificate
 /// of the same CA, so the leader trusts it.
-async fn forward(node: &Node, body: Bytes) -> Answered {
-    let answer = match Forwarded::read(&body) {
-        Ok(Forwarded { principal, written }) => writes::propose(node, principal, written).await,
+async fn forward(node: &Node, body: Bytes) -> AnswerFrame {
+    let answer = match ForwardedCommand::read(&body) {
+        Ok(ForwardedCommand { principal, encoded }) => writes::propose(node, principal, encoded).await,
         Err(error) => Err(Problem::bad_request("submit", error.to_string())),
     };
     answer.map_or_else(|e| problem(&e), |answer| json("submit", &answer))
 }
 
-fn json<T: Serialize>(what: &str, value: &T) -> Answered {
-    match defect(what, serde_json::to_vec(value)) {
-        Ok(body) => Answered { kind: answer::DONE, body },
+fn json<T: Serialize>(what: &str, value: &T) -> AnswerFrame {
+    match or_internal_error(what, serde_json::to_vec(value)) {
+        Ok(body) => AnswerFrame { kind: answer::DONE, body },
         Err(error) => problem(&error),
     }
 }
 
 /// A snapshot being received. If the connection ends, the parts are discarded and the leader starts
 /// again.
-struct Receiving {
-    head: SnapshotHead,
+struct PartialSnapshot {
+    head: SnapshotHeader,
     bytes: Vec<u8>,
 }
 
-impl Receiving {
-    fn begin(body: &[u8]) -> Said<Self> {
-        let head: SnapshotHead = serde_json::from_slice(body).map_err(|e| Problem::bad_request("snapshot", e.to_string()))?;
+impl PartialSnapshot {
+    fn begin(body: &[u8]) -> CallResult<Self> {
+        let head: SnapshotHeader = serde_json::from_slice(body).map_err(|e| Problem::bad_request("snapshot", e.to_string()))?;
         if head.len_bytes > SNAPSHOT_MAX_BYTES as u64 {
-            let why = format!("it has {} bytes, and at most {SNAPSHOT_MAX_BYTES} are taken", head.len_bytes);
+            let why = format!("its size of {} bytes exceeds the limit of {SNAPSHOT_MAX_BYTES}", head.len_bytes);
             return Err(Problem::bad_request("snapshot", why));
         }
         Ok(Self { head, bytes: Vec::new() })
     }
 
-    fn take(receiving: &mut Option<Self>, body: &[u8]) -> Said<()> {
-        let Some(of) = receiving else { return Err(Problem::bad_request("snapshot", "its beginning is missing")) };
+    fn take(receiving: &mut Option<Self>, body: &[u8]) -> CallResult<()> {
+        let Some(of) = receiving else { return Err(Problem::bad_request("snapshot", "a chunk arrived before the header")) };
         if (of.bytes.len() + body.len()) as u64 > of.head.len_bytes {
             *receiving = None;
-            return Err(Problem::bad_request("snapshot", "it is longer than it said"));
+            return Err(Problem::bad_request("snapshot", "it is longer than its header declares"));
         }
         of.bytes.extend_from_slice(body);
         Ok(())
     }
 
-    fn end(receiving: Option<Self>) -> Said<Self> {
+    fn end(receiving: Option<Self>) -> CallResult<Self> {
         let whole = receiving.filter(|of| of.bytes.len() as u64 == of.head.len_bytes);
         whole.ok_or_else(|| Problem::bad_request("snapshot", "a part of it is missing"))
     }
 }
 
-async fn install(node: &Node, caller: u64, whole: Said<Receiving>) -> Said<impl Serialize + use<>> {
-    let Receiving { head, bytes } = whole?;
-    received::snapshot(caller, &head, &bytes).map_err(unsound("snapshot"))?;
-    let SnapshotHead { vote, meta, .. } = head;
-    defect("snapshot", node.raft.install_full_snapshot(vote, Snapshot { meta, snapshot: bytes }).await)
+async fn install(node: &Node, caller: u64, whole: CallResult<PartialSnapshot>) -> CallResult<impl Serialize + use<>> {
+    let PartialSnapshot { head, bytes } = whole?;
+    validate::snapshot(caller, &head, &bytes).map_err(invalid_message("snapshot"))?;
+    let SnapshotHeader { vote, meta, .. } = head;
+    or_internal_error("snapshot", node.raft.install_full_snapshot(vote, Snapshot { meta, snapshot: bytes }).await)
 }

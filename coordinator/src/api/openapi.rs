@@ -21,7 +21,7 @@ pub(super) struct Operation {
     path_parameter: Option<&'static str>,
     query: Option<SchemaOf>,
     body: Option<SchemaOf>,
-    gives: SchemaOf,
+    response_schema: SchemaOf,
     content: &'static str,
     problems: &'static [u16],
 }
@@ -35,7 +35,7 @@ impl Operation {
             path_parameter: None,
             query: None,
             body: None,
-            gives: SchemaGenerator::subschema_for::<T>,
+            response_schema: SchemaGenerator::subschema_for::<T>,
             content: "application/json",
             problems: &[],
         }
@@ -81,11 +81,11 @@ impl Operation {
         }
         let mut responses = Map::new();
         let content = |schema: Schema, kind: &str| json!({ kind: { "schema": schema } });
-        responses.insert("200".to_owned(), json!({ "description": "Done.", "content": content((self.gives)(schemas), self.content) }));
+        responses.insert("200".to_owned(), json!({ "description": "Done.", "content": content((self.response_schema)(schemas), self.content) }));
         for status in self.problems {
             let problem = schemas.subschema_for::<Problem>();
             responses
-                .insert(status.to_string(), json!({ "description": meaning(*status), "content": content(problem, "application/json") }));
+                .insert(status.to_string(), json!({ "description": describe_status(*status), "content": content(problem, "application/json") }));
         }
         let mut operation = json!({ "summary": self.summary, "parameters": parameters, "responses": responses });
         if let Some(body) = self.body {
@@ -102,41 +102,41 @@ fn query_parameters(schema: &Value) -> Vec<Value> {
     fields.into_iter().map(|(name, of)| json!({ "required": required(&name), "name": name, "in": "query", "schema": of })).collect()
 }
 
-const fn meaning(status: u16) -> &'static str {
+const fn describe_status(status: u16) -> &'static str {
     match status {
-        400 => "The request is wrong; trying again will not help.",
-        403 => "The caller's certificate does not allow it.",
-        404 => "There is no such thing.",
+        400 => "The request is invalid. Do not retry it.",
+        403 => "The caller is not authorised.",
+        404 => "The object does not exist.",
         413 => "The body is too long.",
-        422 => "It was understood and is not done; `why` says what to do first.",
-        429 => "As many calls as the node takes at once are in progress: wait `retry_after_ms`, then try again.",
-        503 => "Not now: try again, here or on another node, with the same request id.",
-        504 => "No answer within the deadline; it may have been done: ask again with the same request id.",
-        _ => "A defect of the node.",
+        422 => "The request is valid but was refused. `why` explains what to do first.",
+        429 => "Too many calls are in progress. Retry after `retry_after_ms`.",
+        503 => "Temporarily unavailable. Retry on any node with the same request id.",
+        504 => "The call timed out but may have been applied. Retry with the same request id.",
+        _ => "Internal error.",
     }
 }
 
 /// A route together with its description.
-pub(super) struct Described {
+pub(super) struct DocumentedRoute {
     pub path: &'static str,
     pub handler: MethodRouter<Arc<Node>>,
     pub operation: Operation,
 }
 
 /// Builds the router that serves the described routes.
-pub(super) fn router(routes: Vec<Described>) -> Router<Arc<Node>> {
+pub(super) fn router(routes: Vec<DocumentedRoute>) -> Router<Arc<Node>> {
     routes.into_iter().fold(Router::new(), |router, route| router.route(route.path, route.handler))
 }
 
 /// Builds the OpenAPI document of the described routes.
-pub(super) fn describe(routes: &[Described]) -> Value {
+pub(super) fn describe(routes: &[DocumentedRoute]) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|s| {
         s.definitions_path = "/components/schemas".into();
         s.meta_schema = None;
     });
     let mut schemas = settings.into_generator();
     let mut paths = Map::new();
-    for Described { path, operation, .. } in routes {
+    for DocumentedRoute { path, operation, .. } in routes {
         let described = operation.describe(&mut schemas);
         let methods = paths.entry(*path).or_insert_with(|| json!({}));
         methods[operation.method] = described;
@@ -146,7 +146,7 @@ pub(super) fn describe(routes: &[Described]) -> Value {
         "info": {
             "title": "picket coordinator",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Any node answers. Both ends show a certificate (mutual TLS); the caller is whom its certificate names, never whom a message names.",
+            "description": "Any node serves this API, over mutual TLS. The caller's identity always comes from its certificate, never from the message.",
         },
         "jsonSchemaDialect": "https://json-schema.org/draft/2020-12/schema",
         "paths": paths,

@@ -4,7 +4,7 @@ use super::error::Problem;
 use crate::raft::codec;
 use crate::raft::link::CallError;
 use crate::raft::network::{self, Peers};
-use crate::raft::wire::{Forwarded, ReadIndex, Speaker, ask};
+use crate::raft::wire::{ForwardedCommand, ReadIndex, ForwardHeader, call_kind};
 use picket_coordinator_transport::frame::Frame;
 use picket_core::coordination::Answer;
 use picket_core::membership::MembersView;
@@ -24,7 +24,7 @@ pub trait PeerCalls: Clone + Send + Sync + 'static {
     fn rule_level(&self, node: u64, timeout: Duration) -> impl Future<Output = Result<RuleLevel, Problem>> + Send;
 
     /// Forwards a client's command to the leader.
-    fn forward(&self, leader: u64, command: &Forwarded, timeout: Duration) -> impl Future<Output = Result<Answer, Problem>> + Send;
+    fn forward(&self, leader: u64, command: &ForwardedCommand, timeout: Duration) -> impl Future<Output = Result<Answer, Problem>> + Send;
 }
 
 fn frame_of(what: &str, answer: Result<network::Answer, CallError>) -> Result<Frame, Problem> {
@@ -37,26 +37,26 @@ fn frame_of(what: &str, answer: Result<network::Answer, CallError>) -> Result<Fr
 
 impl PeerCalls for Peers {
     async fn read_index(&self, leader: u64, timeout: Duration) -> Result<ReadIndex, Problem> {
-        let frame = frame_of("read", self.call(leader, ask::READ_INDEX, &[], timeout).await)?;
-        codec::whole(&frame.body).map_err(|e| Problem::unavailable("read", e.to_string()))
+        let frame = frame_of("read", self.call(leader, call_kind::READ_INDEX, &[], timeout).await)?;
+        codec::decode_exact(&frame.body).map_err(|e| Problem::unavailable("read", e.to_string()))
     }
 
     async fn members(&self, node: u64, timeout: Duration) -> Result<MembersView, Problem> {
-        let frame = frame_of("members", self.call(node, ask::MEMBERS, &[], timeout).await)?;
+        let frame = frame_of("members", self.call(node, call_kind::MEMBERS, &[], timeout).await)?;
         serde_json::from_slice(&frame.body).map_err(|e| Problem::unavailable("members", e.to_string()))
     }
 
     async fn rule_level(&self, node: u64, timeout: Duration) -> Result<RuleLevel, Problem> {
-        let frame = frame_of("rule level", self.call(node, ask::RULE_LEVEL, &[], timeout).await)?;
-        codec::whole(&frame.body).map_err(|e| Problem::unavailable("rule level", e.to_string()))
+        let frame = frame_of("rule level", self.call(node, call_kind::RULE_LEVEL, &[], timeout).await)?;
+        codec::decode_exact(&frame.body).map_err(|e| Problem::unavailable("rule level", e.to_string()))
     }
 
-    async fn forward(&self, leader: u64, command: &Forwarded, timeout: Duration) -> Result<Answer, Problem> {
-        let Forwarded { principal, written } = command;
-        let speaker = postcard::to_stdvec(&Speaker { principal: principal.clone() });
-        let mut body = speaker.map_err(|e| Problem::internal("submit", e.to_string()))?;
-        body.extend_from_slice(written.text());
-        let frame = frame_of("submit", self.call(leader, ask::FORWARD, &body, timeout).await)?;
+    async fn forward(&self, leader: u64, command: &ForwardedCommand, timeout: Duration) -> Result<Answer, Problem> {
+        let ForwardedCommand { principal, encoded } = command;
+        let header = postcard::to_stdvec(&ForwardHeader { principal: principal.clone() });
+        let mut body = header.map_err(|e| Problem::internal("submit", e.to_string()))?;
+        body.extend_from_slice(encoded.text());
+        let frame = frame_of("submit", self.call(leader, call_kind::FORWARD, &body, timeout).await)?;
         serde_json::from_slice(&frame.body).map_err(|e| Problem::unavailable("submit", e.to_string()))
     }
 }

@@ -3,7 +3,7 @@
 
 use super::error::Problem;
 use crate::raft::machine::Machine;
-use crate::raft::{Host, Written};
+use crate::raft::{Host, EncodedRequest};
 use picket_core::coordination::{Command, Request};
 use picket_core::ids::AgentKind;
 use picket_core::policy::Policy;
@@ -18,39 +18,39 @@ const WHAT: &str = "submit";
 
 /// Parsed rules of one policy version.
 #[derive(Default)]
-struct Read {
+struct ParsedRules {
     version: u64,
     sets: BTreeMap<AgentKind, Result<Arc<RuleSet>, String>>,
 }
 
 /// Caches the parsed rules in force. They are parsed again when the policy's version changes.
 #[derive(Default)]
-pub struct RuleBook {
-    read: Mutex<Read>,
+pub struct RuleCache {
+    read: Mutex<ParsedRules>,
 }
 
-impl RuleBook {
+impl RuleCache {
     /// Prepares a command for the log: adds the rules' decision to a proposal and returns any other
     /// command unchanged.
     ///
     /// # Errors
     /// Returns an error if the rules of a new policy cannot be parsed, or if a client sends
     /// `ProposeRuled`, which only the leader may write.
-    pub(super) fn hold<C: Host>(&self, machine: &Machine<C>, written: Written) -> Result<Written, Problem> {
-        let Request { request_id, command } = written.request();
+    pub(super) fn prepare<C: Host>(&self, machine: &Machine<C>, encoded: EncodedRequest) -> Result<EncodedRequest, Problem> {
+        let Request { request_id, command } = encoded.request();
         match command {
-            Command::ProposeRuled { .. } => Err(Problem::bad_request(WHAT, "what the rules say is the leader's to put down: propose")),
-            Command::SetPolicy { policy } => check(policy).map(|()| written),
+            Command::ProposeRuled { .. } => Err(Problem::bad_request(WHAT, "only the leader may record the result of the rules; send `propose` instead")),
+            Command::SetPolicy { policy } => check(policy).map(|()| encoded),
             Command::Propose { proposal } => {
-                let command = Command::ProposeRuled { proposal: proposal.clone(), ruled: Box::new(self.rule(machine, proposal)) };
+                let command = Command::ProposeRuled { proposal: proposal.clone(), ruled: Box::new(self.evaluate(machine, proposal)) };
                 let request = Request { request_id: request_id.clone(), command };
-                Written::new(&request).map_err(|e| Problem::bad_request(WHAT, e.to_string()))
+                EncodedRequest::new(&request).map_err(|e| Problem::bad_request(WHAT, e.to_string()))
             }
-            _ => Ok(written),
+            _ => Ok(encoded),
         }
     }
 
-    fn rule<C: Host>(&self, machine: &Machine<C>, proposal: &Proposal) -> Ruled {
+    fn evaluate<C: Host>(&self, machine: &Machine<C>, proposal: &Proposal) -> Ruled {
         let (question, policy_version, rules) = machine.read(|state| {
             let (version, rules) = state.rules(proposal.agent);
             (rule_question(state, proposal), version, rules.map(ToOwned::to_owned))
@@ -63,7 +63,7 @@ impl RuleBook {
         let set = {
             let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
             if read.version != version {
-                *read = Read { version, sets: BTreeMap::new() };
+                *read = ParsedRules { version, sets: BTreeMap::new() };
             }
             let set = read.sets.entry(question.agent);
             set.or_insert_with(|| RuleSet::read(rules, version).map(Arc::new).map_err(|e| e.to_string())).clone()

@@ -2,14 +2,14 @@
 
 use super::error::Problem;
 use super::{Node, writes};
-use crate::raft::Written;
+use crate::raft::EncodedRequest;
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_core::coordination::Answer;
 use picket_core::ids::Principal;
 
 /// The result of a command.
-pub(super) struct Submitted {
+pub(super) struct SubmitResult {
     pub answer: Result<Answer, Problem>,
     /// `host:port` of the leader, if that is another node. The client should send its next commands
     /// there.
@@ -17,25 +17,25 @@ pub(super) struct Submitted {
 }
 
 /// Carries out a command. `text` is the request as JSON.
-pub(super) async fn submitted(node: &Node, principal: Principal, text: Bytes) -> Submitted {
+pub(super) async fn handle_submit(node: &Node, principal: Principal, text: Bytes) -> SubmitResult {
     let by = role(&principal);
-    let answer = carried_out(node, principal, text).await;
+    let answer = execute(node, principal, text).await;
     let result = match &answer {
         Ok(Answer::Refused { .. }) => "refused",
         Ok(_) => "answered",
         Err(_) => "failed",
     };
     metrics::counter!("picket_coordinator_submits_total", "by" => by, "result" => result).increment(1);
-    Submitted { answer, leader: elsewhere(node) }
+    SubmitResult { answer, leader: other_leader_address(node) }
 }
 
-async fn carried_out(node: &Node, principal: Principal, text: Bytes) -> Result<Answer, Problem> {
-    let _place = node.calls.try_acquire().map_err(|_| Problem::full("submit"))?;
-    let written = Written::read(text).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
-    writes::submit(node, principal, written).await
+async fn execute(node: &Node, principal: Principal, text: Bytes) -> Result<Answer, Problem> {
+    let _slot = node.calls.try_acquire().map_err(|_| Problem::full("submit"))?;
+    let encoded = EncodedRequest::read(text).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
+    writes::submit(node, principal, encoded).await
 }
 
-fn elsewhere(node: &Node) -> Option<String> {
+fn other_leader_address(node: &Node) -> Option<String> {
     let leader = node.raft.metrics().borrow_watched().current_leader.filter(|leader| *leader != node.id)?;
     Some(node.peers.address_of(leader)?.to_string())
 }

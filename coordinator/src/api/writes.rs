@@ -4,8 +4,8 @@ use super::error::Problem;
 use super::peer_calls::PeerCalls as _;
 use super::{Node, SUBMIT_TIMEOUT};
 use crate::planted::{Fault, is_planted};
-use crate::raft::wire::Forwarded;
-use crate::raft::{Effect, Host, Proposed, Written};
+use crate::raft::wire::ForwardedCommand;
+use crate::raft::{Effect, Host, LogCommand, EncodedRequest};
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::type_config::alias::InstantOf;
@@ -24,11 +24,11 @@ const LEADER_WAIT: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// The [`Problem`]'s status tells whether the command may have been applied.
-pub async fn submit<C: Host>(node: &Node<C>, principal: Principal, written: Written) -> Result<Answer, Problem> {
-    if node.leader().await == Some(node.id) { propose(node, principal, written).await } else { pass_on(node, principal, written).await }
+pub async fn submit<C: Host>(node: &Node<C>, principal: Principal, encoded: EncodedRequest) -> Result<Answer, Problem> {
+    if node.leader().await == Some(node.id) { propose(node, principal, encoded).await } else { forward_to_leader(node, principal, encoded).await }
 }
 
-async fn pass_on<C: Host>(node: &Node<C>, principal: Principal, written: Written) -> Result<Answer, Problem> {
+async fn forward_to_leader<C: Host>(node: &Node<C>, principal: Principal, encoded: EncodedRequest) -> Result<Answer, Problem> {
     let until = C::now() + LEADER_WAIT;
     let mut failed = None;
     loop {
@@ -37,10 +37,10 @@ async fn pass_on<C: Host>(node: &Node<C>, principal: Principal, written: Written
             return Err(failed.map_or_else(|| node.no_leader(WHAT), |(_, problem)| problem));
         };
         if id == node.id {
-            return propose(node, principal, written).await;
+            return propose(node, principal, encoded).await;
         }
-        let passed_on = if is_planted(Fault::ForwardedUnderNewId) { under_new_id(&written) } else { written.clone() };
-        let forwarded = Forwarded { principal: principal.clone(), written: passed_on };
+        let passed_on = if is_planted(Fault::ForwardedUnderNewId) { under_new_id(&encoded) } else { encoded.clone() };
+        let forwarded = ForwardedCommand { principal: principal.clone(), encoded: passed_on };
         match node.peers.forward(id, &forwarded, SUBMIT_TIMEOUT + Duration::from_millis(500)).await {
             // The leader failed or lost leadership. It may have committed the command, so retry
             // with the same request id: the state machine applies it only once.
@@ -70,20 +70,20 @@ async fn next_leader<C: Host>(node: &Node<C>, not: Option<u64>, until: InstantOf
 ///
 /// # Errors
 /// Same as [`submit`].
-pub async fn propose<C: Host>(node: &Node<C>, principal: Principal, written: Written) -> Result<Answer, Problem> {
-    if RuleLevel::of(&written.request().command) > node.machine.read(|state| state.rule_level()) {
-        return Err(Problem::bad_request(WHAT, "a node of this group does not know this command yet"));
+pub async fn propose<C: Host>(node: &Node<C>, principal: Principal, encoded: EncodedRequest) -> Result<Answer, Problem> {
+    if RuleLevel::of(&encoded.request().command) > node.machine.read(|state| state.rule_level()) {
+        return Err(Problem::bad_request(WHAT, "a node of this group does not support this command yet"));
     }
-    let written = node.rules.hold(&node.machine, written)?;
-    let proposed = node.proposes(principal, written).map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+    let encoded = node.rules.prepare(&node.machine, encoded)?;
+    let proposed = node.to_log_command(principal, encoded).map_err(|e| Problem::internal(WHAT, e.to_string()))?;
     if is_planted(Fault::AnsweredBeforeCommit) {
         return answer_early(node, proposed);
     }
-    let written = C::timeout(SUBMIT_TIMEOUT, node.raft.client_write(proposed)).await.map_err(|_| Problem::timeout(WHAT))?;
-    match written {
+    let committed = C::timeout(SUBMIT_TIMEOUT, node.raft.client_write(proposed)).await.map_err(|_| Problem::timeout(WHAT))?;
+    match committed {
         Ok(response) => match response.data {
             Effect::Replied(reply) if reply.is_from_a_deposed_leader() => {
-                Err(Problem::unavailable(WHAT, "this node led anew while it passed the command on; nothing was done"))
+                Err(Problem::unavailable(WHAT, "the term changed while this node was proposing the command; it was not applied"))
             }
             Effect::Replied(reply) => Ok(node.machine.read(|state| picket_state_machine::sign_answer(state, &reply, &node.signing_key))),
             Effect::Nothing => Err(Problem::internal(WHAT, "the command was applied without a reply")),
@@ -99,18 +99,18 @@ pub async fn propose<C: Host>(node: &Node<C>, principal: Principal, written: Wri
 
 /// Implements `Fault::AnsweredBeforeCommit`: answers from this node's state while the command is
 /// still being replicated.
-fn answer_early<C: Host>(node: &Node<C>, proposed: Proposed) -> Result<Answer, Problem> {
-    let (said, at) = proposed.read().map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+fn answer_early<C: Host>(node: &Node<C>, proposed: LogCommand) -> Result<Answer, Problem> {
+    let (command, at) = proposed.read().map_err(|e| Problem::internal(WHAT, e.to_string()))?;
     let mut state = node.machine.read(Clone::clone);
-    let reply = picket_state_machine::apply(&mut state, &said, at).answer;
+    let reply = picket_state_machine::apply(&mut state, &command, at).answer;
     let raft = node.raft.clone();
     let _writing = C::spawn(async move { drop(raft.client_write(proposed).await) });
     Ok(picket_state_machine::sign_answer(&state, &reply, &node.signing_key))
 }
 
 /// Implements `Fault::ForwardedUnderNewId`.
-fn under_new_id(written: &Written) -> Written {
-    let mut request = written.request().clone();
+fn under_new_id(encoded: &EncodedRequest) -> EncodedRequest {
+    let mut request = encoded.request().clone();
     request.request_id.0.push('+');
-    Written::new(&request).unwrap_or_else(|_| written.clone())
+    EncodedRequest::new(&request).unwrap_or_else(|_| encoded.clone())
 }

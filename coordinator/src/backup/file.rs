@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 const FORMAT: &str = "picket-backup";
 /// Increase this when older versions would misread the file.
 const VERSION: u32 = 1;
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// Maximum size of a file to read.
 const FILE_MAX_BYTES: u64 = 1 << 30;
 
 /// The header of a backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
+pub struct Header {
     format: String,
     version: u32,
     /// Digest of the CA certificate of the cluster that was backed up.
@@ -39,9 +39,9 @@ pub struct Head {
     state_sha256: String,
 }
 
-/// Header fields that [`Backup::new`] cannot derive from the state. See [`Head`].
+/// Header fields that [`Backup::new`] cannot derive from the state. See [`Header`].
 #[derive(Clone, Debug)]
-pub struct Taken {
+pub struct BackupMetadata {
     pub cluster_id: String,
     pub permit_key: String,
     pub taken_at: Timestamp,
@@ -54,7 +54,7 @@ pub struct Taken {
 /// A backup whose checksums were verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
-    pub head: Head,
+    pub head: Header,
     /// The state as JSON.
     pub state: Vec<u8>,
 }
@@ -77,8 +77,8 @@ pub enum BackupError {
         why: String,
     },
     /// It is not a backup file, or it has an unsupported version.
-    #[error("{} is no backup that this picket reads: {why}", path.display())]
-    Foreign {
+    #[error("{} is no backup that this version of picket can read: {why}", path.display())]
+    Unsupported {
         path: PathBuf,
         /// What the file lacks or contains instead.
         why: String,
@@ -93,10 +93,10 @@ impl BackupError {
 
 impl Backup {
     #[must_use]
-    pub fn new(taken: Taken, state: Vec<u8>) -> Self {
-        let Taken { cluster_id, permit_key, taken_at, taken_by, node, revision, restore_epoch } = taken;
+    pub fn new(metadata: BackupMetadata, state: Vec<u8>) -> Self {
+        let BackupMetadata { cluster_id, permit_key, taken_at, taken_by, node, revision, restore_epoch } = metadata;
         let (state_bytes, state_sha256) = (state.len() as u64, hex::encode(Sha256::digest(&state)));
-        let head = Head {
+        let head = Header {
             format: FORMAT.to_owned(),
             version: VERSION,
             cluster_id,
@@ -117,10 +117,10 @@ impl Backup {
     /// # Errors
     /// Returns an error if the header cannot be serialised.
     pub fn to_bytes(&self) -> Result<Vec<u8>, serde_json::Error> {
-        let mut out = Vec::with_capacity(self.state.len() + self.state.len() / PIECE_BYTES * record::HEADER_BYTES + 4096);
+        let mut out = Vec::with_capacity(self.state.len() + self.state.len() / CHUNK_BYTES * record::HEADER_BYTES + 4096);
         record::encode(&mut out, 0, 0, &serde_json::to_vec(&self.head)?);
-        for (piece, index) in self.state.chunks(PIECE_BYTES).zip(1..) {
-            record::encode(&mut out, 0, index, piece);
+        for (chunk, index) in self.state.chunks(CHUNK_BYTES).zip(1..) {
+            record::encode(&mut out, 0, index, chunk);
         }
         Ok(out)
     }
@@ -128,43 +128,43 @@ impl Backup {
     /// Decodes what [`Self::to_bytes`] wrote. `path` is used only in errors.
     ///
     /// # Errors
-    /// `Damaged` with the offset, or `Foreign` if this is not a backup file.
+    /// `Damaged` with the offset, or `Unsupported` if this is not a backup file.
     pub fn from_bytes(path: &Path, bytes: &[u8]) -> Result<Self, BackupError> {
         let damaged = |offset: usize, why: &str| BackupError::Damaged { path: path.to_owned(), offset: offset as u64, why: why.to_owned() };
-        let foreign = |why: String| BackupError::Foreign { path: path.to_owned(), why };
-        if !record::begins(bytes) {
-            return Err(foreign("it does not begin as one".to_owned()));
+        let unsupported = |why: String| BackupError::Unsupported { path: path.to_owned(), why };
+        if !record::starts_with_magic(bytes) {
+            return Err(unsupported("it does not start with the magic bytes of a backup".to_owned()));
         }
         let first = record::decode(bytes).map_err(|why| damaged(0, why))?;
-        let value: serde_json::Value = serde_json::from_slice(first.payload).map_err(|_| foreign("it has no head".to_owned()))?;
+        let value: serde_json::Value = serde_json::from_slice(first.payload).map_err(|_| unsupported("it has no header".to_owned()))?;
         if value["format"] != FORMAT {
-            return Err(foreign("its head is of something else".to_owned()));
+            return Err(unsupported("its header names another format".to_owned()));
         }
         if value["version"] != VERSION {
-            return Err(foreign(format!(
-                "its format has version {}, and this is {VERSION}: use the picket that wrote it",
+            return Err(unsupported(format!(
+                "it has format version {}, expected {VERSION}: use the release of picket that wrote it",
                 value["version"]
             )));
         }
-        let head: Head = serde_json::from_value(value).map_err(|e| damaged(0, &e.to_string()))?;
+        let head: Header = serde_json::from_value(value).map_err(|e| damaged(0, &e.to_string()))?;
         let mut at = first.len_bytes();
         let mut state = Vec::new();
         for index in 1.. {
             if state.len() as u64 >= head.state_bytes {
                 break;
             }
-            let piece = record::decode(&bytes[at..]).map_err(|why| damaged(at, why))?;
-            if piece.index != index {
-                return Err(damaged(at, &format!("piece {} stands where {index} should", piece.index)));
+            let chunk = record::decode(&bytes[at..]).map_err(|why| damaged(at, why))?;
+            if chunk.index != index {
+                return Err(damaged(at, &format!("found chunk {}, expected chunk {index}", chunk.index)));
             }
-            state.extend_from_slice(piece.payload);
-            at += piece.len_bytes();
+            state.extend_from_slice(chunk.payload);
+            at += chunk.len_bytes();
         }
         if at != bytes.len() {
-            return Err(damaged(at, "something follows its end"));
+            return Err(damaged(at, "unexpected data after the last chunk"));
         }
         if state.len() as u64 != head.state_bytes || hex::encode(Sha256::digest(&state)) != head.state_sha256 {
-            return Err(damaged(0, "the digest in its head is not that of its state"));
+            return Err(damaged(0, "the state does not match the digest in the header"));
         }
         Ok(Self { head, state })
     }
@@ -174,8 +174,8 @@ impl Backup {
 pub fn read(path: &Path) -> Result<Backup, BackupError> {
     let length = fs::metadata(path).map_err(BackupError::io(path))?.len();
     if length > FILE_MAX_BYTES {
-        let why = format!("it has {length} bytes, and at most {FILE_MAX_BYTES} are read");
-        return Err(BackupError::Foreign { path: path.to_owned(), why });
+        let why = format!("its size of {length} bytes exceeds the limit of {FILE_MAX_BYTES}");
+        return Err(BackupError::Unsupported { path: path.to_owned(), why });
     }
     Backup::from_bytes(path, &fs::read(path).map_err(BackupError::io(path))?)
 }
@@ -184,12 +184,12 @@ pub fn read(path: &Path) -> Result<Backup, BackupError> {
 /// the whole new one. The content goes to a temporary file that is synced and renamed, then the
 /// directory is synced.
 pub fn save(path: &Path, bytes: &[u8]) -> Result<(), BackupError> {
-    let mut aside = path.as_os_str().to_owned();
-    aside.push(".part");
-    let aside = PathBuf::from(aside);
-    let mut file = File::create(&aside).map_err(BackupError::io(&aside))?;
-    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(BackupError::io(&aside))?;
-    fs::rename(&aside, path).map_err(BackupError::io(path))?;
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(".part");
+    let temporary = PathBuf::from(temporary);
+    let mut file = File::create(&temporary).map_err(BackupError::io(&temporary))?;
+    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(BackupError::io(&temporary))?;
+    fs::rename(&temporary, path).map_err(BackupError::io(path))?;
     let folder = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(BackupError::io(folder))
 }
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     fn backup(state_bytes: usize) -> Backup {
-        let taken = Taken {
+        let metadata = BackupMetadata {
             cluster_id: "c".into(),
             permit_key: "k".into(),
             taken_at: Timestamp(7),
@@ -208,18 +208,18 @@ mod tests {
             revision: 9,
             restore_epoch: 1,
         };
-        Backup::new(taken, (0..state_bytes).map(|i| (i % 251) as u8).collect())
+        Backup::new(metadata, (0..state_bytes).map(|i| (i % 251) as u8).collect())
     }
 
-    fn back(bytes: &[u8]) -> Result<Backup, BackupError> {
+    fn parse(bytes: &[u8]) -> Result<Backup, BackupError> {
         Backup::from_bytes(Path::new("b"), bytes)
     }
 
     #[test]
-    fn it_reads_back_what_was_written_whatever_its_length() {
-        for length in [0, 1, PIECE_BYTES - 1, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES] {
+    fn round_trips_any_length() {
+        for length in [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES] {
             let whole = backup(length);
-            assert_eq!(back(&whole.to_bytes().unwrap()).unwrap(), whole, "{length}");
+            assert_eq!(parse(&whole.to_bytes().unwrap()).unwrap(), whole, "{length}");
         }
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backup");
@@ -227,44 +227,44 @@ mod tests {
             save(&path, &backup(length).to_bytes().unwrap()).unwrap();
             assert_eq!(read(&path).unwrap(), backup(length));
         }
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left beside it");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file is left");
     }
 
     #[test]
-    fn any_byte_that_is_changed_cut_off_or_added_is_noticed_and_its_place_named() {
-        let bytes = backup(2 * PIECE_BYTES + 77).to_bytes().unwrap();
+    fn detects_and_locates_damage() {
+        let bytes = backup(2 * CHUNK_BYTES + 77).to_bytes().unwrap();
         let head_end = record::decode(&bytes).unwrap().len_bytes();
-        let second = head_end + record::HEADER_BYTES + PIECE_BYTES;
+        let second = head_end + record::HEADER_BYTES + CHUNK_BYTES;
         for at in (4..bytes.len()).step_by(9_973).chain([4, head_end, second, bytes.len() - 1]) {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
-            let Err(BackupError::Damaged { offset, .. }) = back(&changed) else { panic!("byte {at}") };
-            assert!(offset as usize <= at && at - offset as usize <= record::HEADER_BYTES + PIECE_BYTES, "byte {at}: {offset}");
+            let Err(BackupError::Damaged { offset, .. }) = parse(&changed) else { panic!("byte {at}") };
+            assert!(offset as usize <= at && at - offset as usize <= record::HEADER_BYTES + CHUNK_BYTES, "byte {at}: {offset}");
         }
         for length in [4, 50, head_end, second - 1, second, bytes.len() - 1] {
-            assert!(matches!(back(&bytes[..length]), Err(BackupError::Damaged { .. })), "{length} bytes of it");
+            assert!(matches!(parse(&bytes[..length]), Err(BackupError::Damaged { .. })), "{length} bytes of it");
         }
         let mut longer = bytes.clone();
         longer.push(0);
-        let Err(BackupError::Damaged { offset, .. }) = back(&longer) else { panic!() };
+        let Err(BackupError::Damaged { offset, .. }) = parse(&longer) else { panic!() };
         assert_eq!(offset as usize, bytes.len());
         // Mix in chunks of another backup.
         let mut mixed = bytes[..second].to_vec();
-        mixed.extend_from_slice(&backup(2 * PIECE_BYTES + 78).to_bytes().unwrap()[second..]);
-        assert!(matches!(back(&mixed), Err(BackupError::Damaged { .. })));
+        mixed.extend_from_slice(&backup(2 * CHUNK_BYTES + 78).to_bytes().unwrap()[second..]);
+        assert!(matches!(parse(&mixed), Err(BackupError::Damaged { .. })));
     }
 
     #[test]
-    fn what_is_no_backup_is_told_from_a_damaged_one() {
-        let foreign = |bytes: &[u8]| matches!(back(bytes), Err(BackupError::Foreign { .. }));
-        assert!(foreign(b"") && foreign(b"PK") && foreign(b"{\"some\":\"json\"}"));
+    fn distinguishes_other_files_from_damaged_backups() {
+        let unsupported = |bytes: &[u8]| matches!(parse(bytes), Err(BackupError::Unsupported { .. }));
+        assert!(unsupported(b"") && unsupported(b"PK") && unsupported(b"{\"some\":\"json\"}"));
         let record_of = |payload: &[u8]| {
             let mut out = Vec::new();
             record::encode(&mut out, 0, 0, payload);
             out
         };
-        assert!(foreign(&record_of(b"an entry of the log")) && foreign(&record_of(br#"{"format":"other"}"#)));
-        let later = back(&record_of(br#"{"format":"picket-backup","version":2}"#)).unwrap_err();
+        assert!(unsupported(&record_of(b"an entry of the log")) && unsupported(&record_of(br#"{"format":"other"}"#)));
+        let later = parse(&record_of(br#"{"format":"picket-backup","version":2}"#)).unwrap_err();
         assert!(later.to_string().contains("version 2"), "{later}");
     }
 }

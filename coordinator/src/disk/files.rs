@@ -1,6 +1,6 @@
 //! [`Disk`] on the real file system.
 
-use super::{Disk, Durable, Open, OpenFile};
+use super::{Disk, SyncMode, OpenMode, OpenFile};
 use futures::executor::block_on;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::future::Future;
@@ -24,10 +24,10 @@ impl OpenFile for File {
         File::set_len(self, len_bytes)
     }
 
-    async fn sync(&mut self, what: Durable) -> io::Result<()> {
+    async fn sync(&mut self, what: SyncMode) -> io::Result<()> {
         match what {
-            Durable::Data => self.sync_data(),
-            Durable::All => self.sync_all(),
+            SyncMode::Data => self.sync_data(),
+            SyncMode::All => self.sync_all(),
         }
     }
 }
@@ -64,13 +64,13 @@ impl Disk for Files {
         fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
     }
 
-    fn open(&self, path: &Path, how: Open) -> io::Result<File> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<File> {
         let mut options = OpenOptions::new();
         match how {
-            Open::New => options.create_new(true).write(true),
-            Open::Empty => options.create(true).truncate(true).write(true),
-            Open::Existing => options.write(true),
-            Open::InPlace => options.create(true).truncate(false).write(true),
+            OpenMode::New => options.create_new(true).write(true),
+            OpenMode::Empty => options.create(true).truncate(true).write(true),
+            OpenMode::Existing => options.write(true),
+            OpenMode::InPlace => options.create(true).truncate(false).write(true),
         };
         options.open(path)
     }
@@ -87,17 +87,17 @@ impl Disk for Files {
         File::open(dir)?.sync_all()
     }
 
-    fn work(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Self::Worker> {
+    fn spawn_worker(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Self::Worker> {
         std::thread::Builder::new().name("raft-log".to_owned()).spawn(move || block_on(work))
     }
 
     fn join(worker: Self::Worker) {
         if worker.join().is_err() {
-            tracing::error!("the log's writing thread had panicked");
+            tracing::error!("the log's writer thread panicked");
         }
     }
 
-    async fn aside<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> io::Result<T> {
+    async fn run_blocking<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> io::Result<T> {
         tokio::task::spawn_blocking(move || block_on(work)).await.map_err(io::Error::other)
     }
 }

@@ -13,7 +13,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Open {
+pub enum OpenMode {
     /// Creates the file. It must not exist.
     New,
     /// Creates the file, or truncates it.
@@ -25,7 +25,7 @@ pub enum Open {
 }
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Durable {
+pub enum SyncMode {
     /// The content, and the metadata needed to read it (`fdatasync`).
     Data,
     /// All metadata as well (`fsync`).
@@ -46,7 +46,7 @@ pub trait OpenFile: Send + 'static {
     ///
     /// # Errors
     /// After an error, any unsynced write may or may not be on disk.
-    fn sync(&mut self, what: Durable) -> impl Future<Output = io::Result<()>> + Send;
+    fn sync(&mut self, what: SyncMode) -> impl Future<Output = io::Result<()>> + Send;
 }
 
 /// A file system. A created, renamed or removed file is durable only after `sync_dir`.
@@ -79,7 +79,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>>;
 
     /// Opens a file for writing.
-    fn open(&self, path: &Path, how: Open) -> io::Result<Self::File>;
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Self::File>;
 
     /// Renames a file and replaces an existing one.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
@@ -93,11 +93,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// Returns an error if no thread can be started.
-    fn work(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Self::Worker>;
+    fn spawn_worker(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Self::Worker>;
 
     /// Waits for a writer that was told to stop. Blocks.
     fn join(worker: Self::Worker);
 
     /// Runs work that blocks on the disk without blocking the async runtime.
-    fn aside<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> impl Future<Output = io::Result<T>> + Send;
+    fn run_blocking<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> impl Future<Output = io::Result<T>> + Send;
 }

@@ -2,7 +2,7 @@
 //! where they are.
 
 use super::record;
-use super::segment::{Place, Segment};
+use super::segment::{RecordLocation, Segment};
 use crate::disk::Disk;
 use crate::raft::{Entry, codec};
 use bytes::Bytes;
@@ -16,7 +16,7 @@ pub(super) struct Catalog(Arc<Mutex<Vec<Segment>>>);
 
 /// What the caller of [`Catalog::cut`] must do on disk.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Cut {
+pub(super) enum TruncateStep {
     /// Nothing; the truncation is complete.
     Nothing,
     /// Remove this file, then call `cut` again.
@@ -49,44 +49,44 @@ impl Catalog {
     }
 
     /// Adds a new, empty file.
-    pub(super) fn began(&self, path: PathBuf) {
-        self.lock().push(Segment { path, places: Vec::new(), len_bytes: 0, torn_bytes: 0 });
+    pub(super) fn add_segment(&self, path: PathBuf) {
+        self.lock().push(Segment { path, locations: Vec::new(), len_bytes: 0, torn_bytes: 0 });
     }
 
     /// Adds durable records to the last file.
-    pub(super) fn appended(&self, places: Vec<Place>, len_bytes: u64) {
+    pub(super) fn add_records(&self, locations: Vec<RecordLocation>, len_bytes: u64) {
         if let Some(last) = self.lock().last_mut() {
-            last.places.extend(places);
+            last.locations.extend(locations);
             last.len_bytes += len_bytes;
         }
     }
 
     /// Removes the records from `from` on from the index of the last file, and returns what to cut
     /// off on disk. Call it until it returns `Nothing` or `Tail`.
-    pub(super) fn cut(&self, from: u64) -> Cut {
+    pub(super) fn cut(&self, from: u64) -> TruncateStep {
         let mut segments = self.lock();
-        let Some(last) = segments.last_mut() else { return Cut::Nothing };
-        let keep = last.places.partition_point(|p| p.index < from);
+        let Some(last) = segments.last_mut() else { return TruncateStep::Nothing };
+        let keep = last.locations.partition_point(|p| p.index < from);
         if keep == 0 {
-            return segments.pop().map_or(Cut::Nothing, |s| Cut::File(s.path));
+            return segments.pop().map_or(TruncateStep::Nothing, |s| TruncateStep::File(s.path));
         }
-        let Some(cut) = last.places.get(keep).map(|p| p.offset) else { return Cut::Nothing };
-        last.places.truncate(keep);
+        let Some(cut) = last.locations.get(keep).map(|p| p.offset) else { return TruncateStep::Nothing };
+        last.locations.truncate(keep);
         last.len_bytes = cut;
-        Cut::Tail(last.path.clone(), cut)
+        TruncateStep::Tail(last.path.clone(), cut)
     }
 
     /// Removes files that hold no record after `upto` from the index, and returns their paths to
     /// delete.
     pub(super) fn purge(&self, upto: u64) -> Vec<PathBuf> {
         let mut segments = self.lock();
-        let gone = segments.iter().take_while(|s| s.places.last().is_none_or(|p| p.index <= upto)).count();
+        let gone = segments.iter().take_while(|s| s.locations.last().is_none_or(|p| p.index <= upto)).count();
         segments.drain(..gone).map(|s| s.path).collect()
     }
 
     /// Returns the last durable index.
     pub(super) fn last(&self) -> Option<u64> {
-        self.lock().iter().rev().find_map(|s| s.places.last()).map(|p| p.index)
+        self.lock().iter().rev().find_map(|s| s.locations.last()).map(|p| p.index)
     }
 
     /// Finds the records of `start..end`, up to `max_bytes` but at least one record.
@@ -94,10 +94,10 @@ impl Catalog {
         let mut left = max_bytes;
         let mut found: Vec<Extent> = Vec::new();
         for segment in self.lock().iter() {
-            let places = &segment.places;
-            let (from, to) = (places.partition_point(|p| p.index < start), places.partition_point(|p| p.index < end));
-            let Some(first) = places.get(from).filter(|_| from < to) else { continue };
-            let end_of = |n: usize| places.get(n).map_or(segment.len_bytes, |p| p.offset);
+            let locations = &segment.locations;
+            let (from, to) = (locations.partition_point(|p| p.index < start), locations.partition_point(|p| p.index < end));
+            let Some(first) = locations.get(from).filter(|_| from < to) else { continue };
+            let end_of = |n: usize| locations.get(n).map_or(segment.len_bytes, |p| p.offset);
             let fits = (from..to).take_while(|n| end_of(n + 1) - first.offset <= left).count();
             // Return at least one record, even if it exceeds the limit.
             let taken = if fits == 0 && found.is_empty() { 1 } else { fits };
@@ -127,7 +127,7 @@ impl Catalog {
     }
 
     fn first(&self) -> u64 {
-        self.lock().iter().find_map(|s| s.places.first()).map_or(u64::MAX, |p| p.index)
+        self.lock().iter().find_map(|s| s.locations.first()).map_or(u64::MAX, |p| p.index)
     }
 }
 
@@ -143,7 +143,7 @@ fn read_extents(disk: &impl Disk, extents: &[Extent]) -> io::Result<Vec<Entry>> 
         while at < bytes.len() {
             let found = record::decode(&bytes[at..]).map_err(|why| damaged(at, why.to_owned()))?;
             if found.index != expected {
-                return Err(damaged(at, format!("it holds entry {} where {expected} was written", found.index)));
+                return Err(damaged(at, format!("found entry {}, expected entry {expected}", found.index)));
             }
             let len = found.len_bytes();
             let payload = bytes.slice_ref(found.payload);

@@ -5,7 +5,7 @@ use super::catalog::Catalog;
 use super::memory::Memory;
 use super::writer::{Job, SEGMENT_BYTES, Writer};
 use super::{LogError, durable, record, segment};
-use crate::disk::{Disk, Files, Open};
+use crate::disk::{Disk, Files, OpenMode};
 use crate::raft::codec;
 use crate::raft::{Entry, Host, LogId, TypeConfig, Vote};
 use bytes::Bytes;
@@ -38,11 +38,11 @@ pub struct DiskLog<C: Host = TypeConfig> {
     disk: C::Disk,
     jobs: mpsc::Sender<Job<C>>,
     vote_path: PathBuf,
-    held: Arc<Mutex<Option<Held<C::Disk>>>>,
+    writer_handle: Arc<Mutex<Option<WriterHandle<C::Disk>>>>,
 }
 
 /// Released by `DiskLog::close`, so that a restart within one process finds everything written.
-struct Held<D: Disk> {
+struct WriterHandle<D: Disk> {
     worker: D::Worker,
     lock: D::Lock,
 }
@@ -61,8 +61,8 @@ impl DiskLog {
     pub fn close(&self) {
         // If the thread has already ended, there is nothing to wait for.
         let _ = block_on(self.jobs.send(Job::Close));
-        let held = self.held.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(Held { worker, lock }) = held {
+        let writer_handle = self.writer_handle.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(WriterHandle { worker, lock }) = writer_handle {
             Files::join(worker);
             drop(lock);
         }
@@ -86,7 +86,7 @@ impl<C: Host> DiskLog<C> {
         let mut memory = Memory::new(newest_max_bytes, read_json(&disk, &vote_path)?, read_json(&disk, &purge_mark)?);
         let segments = read_segments(&disk, dir, &mut memory).await?;
         let hint_path = dir.join("committed");
-        let hint = disk.open(&hint_path, Open::InPlace).map_err(LogError::io(&hint_path))?;
+        let hint = disk.open(&hint_path, OpenMode::InPlace).map_err(LogError::io(&hint_path))?;
         memory.committed = read_hint(&disk.read(&hint_path).map_err(LogError::io(&hint_path))?);
         // A committed entry was durable on this node before. If it is missing now, the node could
         // vote for a candidate that lacks committed entries, so refuse to start.
@@ -104,9 +104,9 @@ impl<C: Host> DiskLog<C> {
         let (jobs, queue) = mpsc::channel(JOBS_MAX);
         let catalog = Catalog::new(segments);
         let writer = Writer::new(disk.clone(), dir, catalog.clone(), segment_bytes, hint, purge_mark);
-        let worker = disk.work(writer.run(queue)).map_err(LogError::io(dir))?;
-        let held = Arc::new(Mutex::new(Some(Held { worker, lock })));
-        Ok(Self { memory: Arc::new(Mutex::new(memory)), catalog, disk, jobs, vote_path, held })
+        let worker = disk.spawn_worker(writer.run(queue)).map_err(LogError::io(dir))?;
+        let writer_handle = Arc::new(Mutex::new(Some(WriterHandle { worker, lock })));
+        Ok(Self { memory: Arc::new(Mutex::new(memory)), catalog, disk, jobs, vote_path, writer_handle })
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -149,13 +149,13 @@ impl<C: Host> DiskLog<C> {
     async fn send(&self, job: Job<C>) -> io::Result<()> {
         // The queue is bounded. Waiting here applies back-pressure, and openraft batches entries in
         // the meantime.
-        self.jobs.send(job).await.map_err(|_| io::Error::other("the log's writer is gone"))
+        self.jobs.send(job).await.map_err(|_| io::Error::other("the log's writer has stopped"))
     }
 
-    async fn ask(&self, job: impl FnOnce(oneshot::Sender<io::Result<()>>) -> Job<C>) -> io::Result<()> {
+    async fn send_and_wait(&self, job: impl FnOnce(oneshot::Sender<io::Result<()>>) -> Job<C>) -> io::Result<()> {
         let (done, answer) = oneshot::channel();
         self.send(job(done)).await?;
-        answer.await.map_err(|_| io::Error::other("the log's writer is gone"))?
+        answer.await.map_err(|_| io::Error::other("the log's writer has stopped"))?
     }
 }
 
@@ -185,7 +185,7 @@ async fn read_segments(disk: &impl Disk, dir: &Path, memory: &mut Memory) -> Res
             previous = Some(record.index);
             let entry = codec::entry(Bytes::copy_from_slice(record.payload)).map_err(|e| format!("the entry does not parse: {e}"))?;
             if entry.log_id.index != record.index {
-                return Err(format!("the entry says index {}, its record {}", entry.log_id.index, record.index));
+                return Err(format!("the entry has index {}, but its record has index {}", entry.log_id.index, record.index));
             }
             if purged.is_none_or(|p| record.index > p) {
                 // The entry is already on disk, so memory may evict it.
@@ -198,7 +198,7 @@ async fn read_segments(disk: &impl Disk, dir: &Path, memory: &mut Memory) -> Res
     }
     // Remove a file that was created and never written: otherwise creating the file of the same
     // name would fail.
-    if let Some(empty) = segments.pop_if(|s| s.places.is_empty()) {
+    if let Some(empty) = segments.pop_if(|s| s.locations.is_empty()) {
         disk.remove(&empty.path).map_err(LogError::io(&empty.path))?;
     }
     Ok(segments)
@@ -265,7 +265,7 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let bytes = serde_json::to_vec(vote)?;
         let path = self.vote_path.clone();
-        self.ask(|done| Job::Replace { path, bytes, done }).await?;
+        self.send_and_wait(|done| Job::Replace { path, bytes, done }).await?;
         self.memory().vote = Some(*vote);
         Ok(())
     }
@@ -301,7 +301,7 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
                 if let Some(last) = memory.last.map(|l| l.index)
                     && index != last + 1
                 {
-                    return Err(io::Error::other(format!("index {index} would follow {last}: the log must have no holes")));
+                    return Err(io::Error::other(format!("cannot append index {index} after {last}: the log must have no gaps")));
                 }
                 let mut bytes = Vec::new();
                 codec::put_entry(&mut bytes, &entry).map_err(io::Error::other)?;
@@ -315,12 +315,12 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let from = last_log_id.map_or(0, |id| id.index + 1);
         self.memory().truncate_after(last_log_id);
-        self.ask(|done| Job::Truncate { from, done }).await
+        self.send_and_wait(|done| Job::Truncate { from, done }).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let mark = serde_json::to_vec(&log_id)?;
-        self.ask(|done| Job::Purge { upto: log_id.index, mark, done }).await?;
+        self.send_and_wait(|done| Job::Purge { upto: log_id.index, mark, done }).await?;
         self.memory().purge(log_id);
         Ok(())
     }

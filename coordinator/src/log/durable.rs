@@ -2,7 +2,7 @@
 //! content.
 
 use super::LogError;
-use crate::disk::{Disk, Durable, Open, OpenFile as _};
+use crate::disk::{Disk, SyncMode, OpenMode, OpenFile as _};
 use sha2::{Digest as _, Sha256};
 use std::path::{Path, PathBuf};
 
@@ -15,28 +15,28 @@ pub async fn sync_dir(disk: &impl Disk, dir: &Path) -> Result<(), LogError> {
 /// renames it and syncs the directory.
 pub async fn replace(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> Result<(), LogError> {
     let dir = path.parent().unwrap_or_else(|| Path::new("."));
-    let (aside, mut file) = write_aside(disk, path, parts)?;
-    file.sync(Durable::All).await.map_err(LogError::io(&aside))?;
+    let (temporary, mut file) = write_temporary(disk, path, parts)?;
+    file.sync(SyncMode::All).await.map_err(LogError::io(&temporary))?;
     drop(file);
-    disk.rename(&aside, path).map_err(LogError::io(path))?;
+    disk.rename(&temporary, path).map_err(LogError::io(path))?;
     sync_dir(disk, dir).await
 }
 
 /// Same as [`replace`], but without syncing. Only used by planted faults.
 pub(crate) fn replace_unsynced(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> Result<(), LogError> {
-    let (aside, _) = write_aside(disk, path, parts)?;
-    disk.rename(&aside, path).map_err(LogError::io(path))
+    let (temporary, _) = write_temporary(disk, path, parts)?;
+    disk.rename(&temporary, path).map_err(LogError::io(path))
 }
 
-fn write_aside<D: Disk>(disk: &D, path: &Path, parts: &[&[u8]]) -> Result<(PathBuf, D::File), LogError> {
-    let aside = path.with_extension("tmp");
-    let mut file = disk.open(&aside, Open::Empty).map_err(LogError::io(&aside))?;
+fn write_temporary<D: Disk>(disk: &D, path: &Path, parts: &[&[u8]]) -> Result<(PathBuf, D::File), LogError> {
+    let temporary = path.with_extension("tmp");
+    let mut file = disk.open(&temporary, OpenMode::Empty).map_err(LogError::io(&temporary))?;
     let sum = parts.iter().fold(Sha256::new(), |sum, part| sum.chain_update(part)).finalize();
     let header = format!("{}\n", hex::encode(sum));
     for bytes in std::iter::once(header.as_bytes()).chain(parts.iter().copied()) {
-        file.append(bytes).map_err(LogError::io(&aside))?;
+        file.append(bytes).map_err(LogError::io(&temporary))?;
     }
-    Ok((aside, file))
+    Ok((temporary, file))
 }
 
 /// Reads a file written by [`replace`]. Returns `None` if it does not exist.

@@ -28,7 +28,7 @@ pub enum LogError {
     },
     /// Data that was durable is missing or unreadable.
     #[error(
-        "{} is damaged at byte {offset}: {why}; this node will not start on it: restore the file, or, only while every other node is up and holds the whole log, empty the data folder to let it catch up",
+        "{} is damaged at byte {offset}: {why}; this node cannot start. Restore the file, or empty the data folder so that the node catches up. Emptying it is safe only while every other node is up and has the whole log",
         path.display()
     )]
     Damaged {
@@ -38,7 +38,7 @@ pub enum LogError {
         why: String,
     },
     /// Another process uses the directory.
-    #[error("{} is in use by another node; one data folder serves one node", path.display())]
+    #[error("{} is in use by another node; each node needs its own data folder", path.display())]
     InUse {
         /// The data directory.
         path: PathBuf,
@@ -61,6 +61,6 @@ impl From<LogError> for std::io::Error {
 }
 
 #[cfg(test)]
-mod flips;
+mod corruption_tests;
 #[cfg(test)]
 mod tests;

@@ -32,7 +32,7 @@ impl Record<'_> {
     }
 }
 
-fn check(head: &[u8], payload: &[u8]) -> [u8; 16] {
+fn checksum(head: &[u8], payload: &[u8]) -> [u8; 16] {
     let digest = Sha256::new().chain_update(head).chain_update(payload).finalize();
     let mut out = [0; 16];
     out.copy_from_slice(&digest[..16]);
@@ -45,14 +45,14 @@ pub fn encode(out: &mut Vec<u8>, durable: u64, index: u64, payload: &[u8]) {
     out.extend_from_slice(&(u32::try_from(payload.len()).unwrap_or(u32::MAX)).to_le_bytes());
     out.extend_from_slice(&durable.to_le_bytes());
     out.extend_from_slice(&index.to_le_bytes());
-    let sum = check(&out[start..], payload);
+    let sum = checksum(&out[start..], payload);
     out.extend_from_slice(&sum);
     out.extend_from_slice(payload);
 }
 
 /// Returns true if `bytes` starts with the magic of a record.
 #[must_use]
-pub fn begins(bytes: &[u8]) -> bool {
+pub fn starts_with_magic(bytes: &[u8]) -> bool {
     bytes.starts_with(&MAGIC)
 }
 
@@ -71,11 +71,11 @@ pub fn decode(bytes: &[u8]) -> Result<Record<'_>, &'static str> {
     let word = |at: usize| u64::from_le_bytes(std::array::from_fn(|i| head[at + i]));
     let len = u32::from_le_bytes(std::array::from_fn(|i| head[4 + i])) as usize;
     if len > PAYLOAD_MAX_BYTES {
-        return Err("the record's length is impossible");
+        return Err("the record's length exceeds the limit");
     }
     let (sum, rest) = rest.split_at(16);
     let payload = rest.get(..len).ok_or("the record's payload is cut off")?;
-    if check(head, payload) != sum && !is_planted(Fault::TornTailAccepted) {
+    if checksum(head, payload) != sum && !is_planted(Fault::TornTailAccepted) {
         return Err("the record's checksum does not match");
     }
     Ok(Record { durable: word(8), index: word(16), payload })
@@ -84,7 +84,7 @@ pub fn decode(bytes: &[u8]) -> Result<Record<'_>, &'static str> {
 /// Returns true if a valid record after `offset` was written when the bytes at `offset` were
 /// already durable.
 #[must_use]
-pub fn durable_follower(file: &[u8], offset: usize) -> bool {
+pub fn was_durable(file: &[u8], offset: usize) -> bool {
     let mut at = offset + 1;
     while let Some(found) = file.get(at..).and_then(|rest| rest.windows(MAGIC.len()).position(|w| w == MAGIC)) {
         at += found;

@@ -3,13 +3,13 @@
 use super::LogError;
 use super::durable;
 use super::record::{self, Record};
-use crate::disk::{Disk, Durable, Open, OpenFile as _};
+use crate::disk::{Disk, SyncMode, OpenMode, OpenFile as _};
 use crate::planted::{Fault, is_planted};
 use std::path::{Path, PathBuf};
 
 /// The location of one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct RecordLocation {
     pub index: u64,
     /// Offset of its first byte in the file.
     pub offset: u64,
@@ -20,7 +20,7 @@ pub struct Place {
 pub struct Segment {
     pub path: PathBuf,
     /// Its records, in order.
-    pub places: Vec<Place>,
+    pub locations: Vec<RecordLocation>,
     /// Length of the records, all durable.
     pub len_bytes: u64,
     /// Bytes of a torn write that were cut off on open.
@@ -53,37 +53,37 @@ pub async fn open(
 ) -> Result<Segment, LogError> {
     let bytes = disk.read(path).map_err(LogError::io(path))?;
     let damaged = |offset: usize, why: &str| LogError::Damaged { path: path.to_owned(), offset: offset as u64, why: why.to_owned() };
-    let mut places = Vec::new();
+    let mut locations = Vec::new();
     let mut at = 0;
     while at < bytes.len() {
         match record::decode(&bytes[at..]) {
             Ok(found) => {
                 take(&found).map_err(|why| damaged(at, &why))?;
-                places.push(Place { index: found.index, offset: at as u64 });
+                locations.push(RecordLocation { index: found.index, offset: at as u64 });
                 at += found.len_bytes();
             }
             // The file is extended with zeros ahead of the records, so that a sync does not have to
             // update its length. If a record is missing here, the index of the next record reveals
             // it.
-            Err(_) if is_prepared(&bytes[at..]) => break,
-            Err(why) if !last || record::durable_follower(&bytes, at) => return Err(damaged(at, why)),
+            Err(_) if is_preallocated(&bytes[at..]) => break,
+            Err(why) if !last || record::was_durable(&bytes, at) => return Err(damaged(at, why)),
             Err(_) => break,
         }
     }
-    let torn_bytes = if is_prepared(&bytes[at..]) { 0 } else { (bytes.len() - at) as u64 };
+    let torn_bytes = if is_preallocated(&bytes[at..]) { 0 } else { (bytes.len() - at) as u64 };
     if torn_bytes > 0 {
-        tracing::warn!(file = %path.display(), offset = at, torn_bytes, "cut off a write that a crash had torn");
+        tracing::warn!(file = %path.display(), offset = at, torn_bytes, "truncated a torn write after a crash");
     }
     if last && is_planted(Fault::LastFileTrusted) {
-        disk.open(path, Open::Existing).and_then(|mut file| file.set_len(at as u64)).map_err(LogError::io(path))?;
+        disk.open(path, OpenMode::Existing).and_then(|mut file| file.set_len(at as u64)).map_err(LogError::io(path))?;
     } else if last {
         rewrite(disk, path, &bytes[..at]).await?;
     }
-    Ok(Segment { path: path.to_owned(), places, len_bytes: at as u64, torn_bytes })
+    Ok(Segment { path: path.to_owned(), locations, len_bytes: at as u64, torn_bytes })
 }
 
 /// Returns true if `tail` is preallocated space that holds no record yet.
-fn is_prepared(tail: &[u8]) -> bool {
+fn is_preallocated(tail: &[u8]) -> bool {
     tail.iter().all(|byte| *byte == 0)
 }
 
@@ -91,11 +91,11 @@ fn is_prepared(tail: &[u8]) -> bool {
 /// before the sync, or the sync failed and the kernel marked the pages clean anyway. Another sync
 /// would not detect that, but rewriting the data puts it on disk.
 async fn rewrite(disk: &impl Disk, path: &Path, bytes: &[u8]) -> Result<(), LogError> {
-    let aside = path.with_extension("tmp");
-    let mut file = disk.open(&aside, Open::Empty).map_err(LogError::io(&aside))?;
-    file.append(bytes).map_err(LogError::io(&aside))?;
-    file.sync(Durable::All).await.map_err(LogError::io(&aside))?;
+    let temporary = path.with_extension("tmp");
+    let mut file = disk.open(&temporary, OpenMode::Empty).map_err(LogError::io(&temporary))?;
+    file.append(bytes).map_err(LogError::io(&temporary))?;
+    file.sync(SyncMode::All).await.map_err(LogError::io(&temporary))?;
     drop(file);
-    disk.rename(&aside, path).map_err(LogError::io(path))?;
+    disk.rename(&temporary, path).map_err(LogError::io(path))?;
     durable::sync_dir(disk, path.parent().unwrap_or_else(|| Path::new("."))).await
 }

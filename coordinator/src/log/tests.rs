@@ -37,7 +37,7 @@ fn entries(range: std::ops::Range<u64>) -> Vec<Entry> {
 }
 
 /// Writes ten entries with one sync each, and closes the log.
-async fn ten(dir: &Path) {
+async fn write_ten_entries(dir: &Path) {
     let mut log = DiskLog::open(dir).unwrap();
     for entry in entries(0..10) {
         log.blocking_append([entry]).await.unwrap();
@@ -60,7 +60,7 @@ fn offsets(path: &Path) -> Vec<usize> {
     let bytes = fs::read(path).unwrap();
     let mut at = 0;
     let mut found = Vec::new();
-    while record::begins(&bytes[at..]) {
+    while record::starts_with_magic(&bytes[at..]) {
         found.push(at);
         at += record::decode(&bytes[at..]).unwrap().len_bytes();
     }
@@ -70,7 +70,7 @@ fn offsets(path: &Path) -> Vec<usize> {
 #[tokio::test]
 async fn entries_vote_truncation_and_purge_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    ten(dir.path()).await;
+    write_ten_entries(dir.path()).await;
     let vote = Vote::new(7, 2);
     let mut log = DiskLog::open(dir.path()).unwrap();
     log.save_vote(&vote).await.unwrap();
@@ -87,9 +87,9 @@ async fn entries_vote_truncation_and_purge_survive_a_restart() {
 }
 
 #[tokio::test]
-async fn a_log_that_was_purged_beyond_its_end_goes_on_from_the_snapshot() {
+async fn log_purged_beyond_its_end_continues_after_the_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    ten(dir.path()).await;
+    write_ten_entries(dir.path()).await;
     let mut log = DiskLog::open(dir.path()).unwrap();
     log.purge(id(50)).await.unwrap();
     log.blocking_append(entries(51..53)).await.unwrap();
@@ -99,9 +99,9 @@ async fn a_log_that_was_purged_beyond_its_end_goes_on_from_the_snapshot() {
 }
 
 #[tokio::test]
-async fn a_torn_tail_is_cut_off_wherever_it_was_torn() {
+async fn truncates_torn_tail_at_any_offset() {
     let dir = tempfile::tempdir().unwrap();
-    ten(dir.path()).await;
+    write_ten_entries(dir.path()).await;
     let path = only_segment(dir.path());
     let whole = fs::read(&path).unwrap();
     let last = *offsets(&path).last().unwrap();
@@ -125,7 +125,7 @@ async fn a_torn_tail_is_cut_off_wherever_it_was_torn() {
 }
 
 #[tokio::test]
-async fn a_batch_that_reached_the_disk_in_the_wrong_order_is_a_torn_tail() {
+async fn treats_reordered_batch_as_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
     log.blocking_append(entries(0..2)).await.unwrap();
@@ -142,9 +142,9 @@ async fn a_batch_that_reached_the_disk_in_the_wrong_order_is_a_torn_tail() {
 }
 
 #[tokio::test]
-async fn damage_in_the_middle_refuses_to_start_and_names_file_and_offset() {
+async fn reports_file_and_offset_of_damage() {
     let dir = tempfile::tempdir().unwrap();
-    ten(dir.path()).await;
+    write_ten_entries(dir.path()).await;
     let path = only_segment(dir.path());
     let whole = fs::read(&path).unwrap();
     for (entry, start) in offsets(&path).into_iter().enumerate().take(9) {
@@ -167,7 +167,7 @@ async fn damage_in_the_middle_refuses_to_start_and_names_file_and_offset() {
 /// Copies the files while the log is open, as a killed process leaves them: with zeros after the
 /// records.
 #[tokio::test]
-async fn prepared_space_is_no_damage_and_hides_none() {
+async fn distinguishes_preallocated_space_from_damage() {
     const SEGMENT_BYTES: u64 = 1 << 10;
     let dir = tempfile::tempdir().unwrap();
     let mut log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES).await.unwrap();
@@ -194,7 +194,7 @@ async fn prepared_space_is_no_damage_and_hides_none() {
 }
 
 #[tokio::test]
-async fn a_lost_tail_that_was_committed_refuses_to_start() {
+async fn rejects_log_without_its_committed_tail() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
     log.blocking_append(entries(0..10)).await.unwrap();
@@ -210,7 +210,7 @@ async fn a_lost_tail_that_was_committed_refuses_to_start() {
 }
 
 #[tokio::test]
-async fn a_damaged_vote_refuses_to_start() {
+async fn rejects_damaged_vote() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
     log.save_vote(&Vote::new(3, 1)).await.unwrap();
@@ -223,7 +223,7 @@ async fn a_damaged_vote_refuses_to_start() {
 }
 
 #[tokio::test]
-async fn one_folder_serves_one_node() {
+async fn locks_the_data_directory() {
     let dir = tempfile::tempdir().unwrap();
     let first = DiskLog::open(dir.path()).unwrap();
     assert!(matches!(DiskLog::open(dir.path()), Err(LogError::InUse { .. })));
@@ -232,7 +232,7 @@ async fn one_folder_serves_one_node() {
 }
 
 #[tokio::test]
-async fn a_hole_is_not_written() {
+async fn rejects_append_that_leaves_a_gap() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
     log.blocking_append(entries(0..2)).await.unwrap();
@@ -241,7 +241,7 @@ async fn a_hole_is_not_written() {
 
 /// Writes many more entries than fit in memory, spread over many files.
 #[tokio::test]
-async fn entries_that_are_not_in_memory_any_more_are_read_from_disk() {
+async fn reads_evicted_entries_from_disk() {
     const SEGMENT_BYTES: u64 = 1 << 10;
     let dir = tempfile::tempdir().unwrap();
     let mut log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES).await.unwrap();
@@ -269,7 +269,7 @@ async fn entries_that_are_not_in_memory_any_more_are_read_from_disk() {
 }
 
 #[tokio::test]
-async fn damage_of_what_is_not_in_memory_any_more_is_found_when_it_is_read() {
+async fn detects_damage_when_reading_evicted_entries() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = <DiskLog>::open_on(Files, dir.path(), 1 << 10).await.unwrap();
     for n in 0..300 {

@@ -1,10 +1,10 @@
 //! The thread that writes the log. It runs jobs in order and acknowledges each one only once it is
 //! durable.
 
-use super::catalog::{Catalog, Cut};
-use super::segment::{self, Place};
+use super::catalog::{Catalog, TruncateStep};
+use super::segment::{self, RecordLocation};
 use super::{LogError, durable, record};
-use crate::disk::{Disk, Durable, Open, OpenFile as _};
+use crate::disk::{Disk, SyncMode, OpenMode, OpenFile as _};
 use crate::planted::{Fault, is_planted};
 use crate::raft::Host;
 use openraft::storage::IOFlushed;
@@ -18,7 +18,7 @@ pub const SEGMENT_BYTES: u64 = 8 << 20;
 /// A segment file grows in steps of this fraction of its size, filled with zeros. Syncing data
 /// within the existing length is much faster than syncing a new length, which on ext4 needs a
 /// journal commit.
-const STEPS_OF_SEGMENT: u64 = 8;
+const PREALLOCATION_STEPS: u64 = 8;
 
 /// A job for the writer thread.
 pub(super) enum Job<C: Host> {
@@ -38,15 +38,15 @@ pub(super) enum Job<C: Host> {
 
 /// Queued appends that share one sync. Every commit also queues a hint; hints do not split the
 /// group, and the newest one is written after the sync.
-struct Group<C: Host> {
+struct Batch<C: Host> {
     records: Vec<(u64, Vec<u8>)>,
     waiting: Vec<IOFlushed<C>>,
     hint: Option<Vec<u8>>,
 }
 
-impl<C: Host> Group<C> {
+impl<C: Host> Batch<C> {
     /// Adds the queued appends and hints. Returns the first job of another kind.
-    fn take_along(&mut self, jobs: &mut Receiver<Job<C>>) -> Option<Job<C>> {
+    fn drain_queued(&mut self, jobs: &mut Receiver<Job<C>>) -> Option<Job<C>> {
         loop {
             match jobs.try_recv() {
                 Ok(Job::Append { records, done }) => {
@@ -92,21 +92,21 @@ impl<D: Disk> Writer<D> {
                     None => return,
                 },
             };
-            let mut group = match job {
-                Job::Append { records, done } => Group { records, waiting: vec![done], hint: None },
+            let mut batch = match job {
+                Job::Append { records, done } => Batch { records, waiting: vec![done], hint: None },
                 Job::Close => return self.trim(),
                 other => {
-                    self.one(other).await;
+                    self.run_job(other).await;
                     continue;
                 }
             };
-            next = group.take_along(&mut jobs);
-            self.write(group).await;
+            next = batch.drain_queued(&mut jobs);
+            self.write(batch).await;
         }
     }
 
-    async fn write<C: Host>(&mut self, group: Group<C>) {
-        let Group { records, waiting, hint } = group;
+    async fn write<C: Host>(&mut self, batch: Batch<C>) {
+        let Batch { records, waiting, hint } = batch;
         let result = match self.refuse_after_failure() {
             None => self.append(&records).await.map_err(|e| self.fail(e)),
             Some(refused) => Err(refused),
@@ -115,11 +115,11 @@ impl<D: Disk> Writer<D> {
             done.io_completed(result.as_ref().copied().map_err(|e| io::Error::new(e.kind(), e.to_string())));
         }
         if let Some(bytes) = hint {
-            self.one(Job::<C>::Hint { bytes }).await;
+            self.run_job(Job::<C>::Hint { bytes }).await;
         }
     }
 
-    async fn one<C: Host>(&mut self, job: Job<C>) {
+    async fn run_job<C: Host>(&mut self, job: Job<C>) {
         let refused = self.refuse_after_failure();
         // The receiver may have been dropped. The job is done anyway.
         match (job, refused) {
@@ -155,7 +155,7 @@ impl<D: Disk> Writer<D> {
         if let (Some((file, _)), Some((path, len_bytes))) = (&mut self.file, self.segments.last_file())
             && let Err(error) = file.set_len(len_bytes)
         {
-            tracing::warn!(file = %path.display(), %error, "the space prepared for more records was not given back");
+            tracing::warn!(file = %path.display(), %error, "failed to release preallocated space");
         }
     }
 
@@ -178,35 +178,35 @@ impl<D: Disk> Writer<D> {
             None => (self.begin(*first).await?, 0),
         };
         let mut bytes = Vec::with_capacity(records.iter().map(|(_, payload)| record::HEADER_BYTES + payload.len()).sum());
-        let mut places = Vec::with_capacity(records.len());
+        let mut locations = Vec::with_capacity(records.len());
         for (index, payload) in records {
-            places.push(Place { index: *index, offset: durable_bytes + bytes.len() as u64 });
+            locations.push(RecordLocation { index: *index, offset: durable_bytes + bytes.len() as u64 });
             record::encode(&mut bytes, durable_bytes, *index, payload);
         }
         let records_bytes = bytes.len() as u64;
         let end = durable_bytes + records_bytes;
         let (file, file_bytes) = match &mut self.file {
             Some(open) => open,
-            none => none.insert((self.disk.open(&path, Open::Existing).map_err(LogError::io(&path))?, durable_bytes)),
+            none => none.insert((self.disk.open(&path, OpenMode::Existing).map_err(LogError::io(&path))?, durable_bytes)),
         };
         if end > *file_bytes {
-            *file_bytes = end.max(self.segment_bytes.min(end + self.segment_bytes / STEPS_OF_SEGMENT));
+            *file_bytes = end.max(self.segment_bytes.min(end + self.segment_bytes / PREALLOCATION_STEPS));
             bytes.resize((*file_bytes - durable_bytes) as usize, 0);
         }
         file.write_at(&bytes, durable_bytes).map_err(LogError::io(&path))?;
         if !is_planted(Fault::AcknowledgedBeforeSync) {
-            file.sync(Durable::Data).await.map_err(LogError::io(&path))?;
+            file.sync(SyncMode::Data).await.map_err(LogError::io(&path))?;
         }
-        self.segments.appended(places, records_bytes);
+        self.segments.add_records(locations, records_bytes);
         Ok(())
     }
 
     /// Starts a new segment file.
     async fn begin(&mut self, first: u64) -> Result<PathBuf, LogError> {
         let path = segment::path_of(&self.dir, first);
-        self.disk.open(&path, Open::New).map_err(LogError::io(&path))?;
+        self.disk.open(&path, OpenMode::New).map_err(LogError::io(&path))?;
         durable::sync_dir(&self.disk, &self.dir).await?;
-        self.segments.began(path.clone());
+        self.segments.add_segment(path.clone());
         self.file = None;
         Ok(path)
     }
@@ -220,15 +220,15 @@ impl<D: Disk> Writer<D> {
         loop {
             // Update the index first, so that no reader looks for records that are being cut off.
             match self.segments.cut(from) {
-                Cut::Nothing => return Ok(()),
-                Cut::File(path) => {
+                TruncateStep::Nothing => return Ok(()),
+                TruncateStep::File(path) => {
                     self.disk.remove(&path).map_err(LogError::io(&path))?;
                     durable::sync_dir(&self.disk, &self.dir).await?;
                 }
-                Cut::Tail(path, len_bytes) => {
-                    let mut file = self.disk.open(&path, Open::Existing).map_err(LogError::io(&path))?;
+                TruncateStep::Tail(path, len_bytes) => {
+                    let mut file = self.disk.open(&path, OpenMode::Existing).map_err(LogError::io(&path))?;
                     file.set_len(len_bytes).map_err(LogError::io(&path))?;
-                    return file.sync(Durable::All).await.map_err(LogError::io(&path));
+                    return file.sync(SyncMode::All).await.map_err(LogError::io(&path));
                 }
             }
         }

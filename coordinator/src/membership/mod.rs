@@ -1,15 +1,14 @@
 //! Adds and removes nodes while the group runs.
 //!
-//! `plan` decides the next step of a change, `carry_out` executes it on the leader, and `standing`
-//! tells a node that it was removed.
+//! `plan` decides the next step of a change, `execute` runs it on the leader, and `removal` detects that this node was removed.
 
-mod carry_out;
+mod execute;
 mod plan;
-mod standing;
+mod removal;
 
-pub use carry_out::change;
+pub use execute::change;
 pub use plan::{BEHIND_MAX, SILENT_MS_MAX};
-pub use standing::look_for_removal;
+pub use removal::watch_for_removal;
 
 use crate::api::Node;
 use crate::raft::Host;

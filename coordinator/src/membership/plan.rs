@@ -27,7 +27,7 @@ pub enum Step {
     Lead {
         to: u64,
         /// True if the new leader must continue the change, because a leader cannot remove itself.
-        then_go_on: bool,
+        continue_change: bool,
     },
 }
 
@@ -41,15 +41,15 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
         MemberChange::Add { id, address } => match view.member(*id) {
             None => Ok(Step::AddLearner { id: *id, address: address.clone() }),
             Some(known) if known.address == *address => Ok(Step::Nothing),
-            Some(known) => Err(format!("node {id} is a member at {}", known.address)),
+            Some(known) => Err(format!("node {id} is already a member at {}", known.address)),
         },
         MemberChange::Promote { id } => {
             let learner = member(view, *id)?;
             if learner.role == MemberRole::Voter {
                 return Ok(Step::Nothing);
             }
-            is_up_to_date(learner)?;
-            step_to(view, me, voters.iter().copied().chain([*id]).collect(), *id)
+            check_up_to_date(learner)?;
+            change_voters(view, me, voters.iter().copied().chain([*id]).collect(), *id)
         }
         MemberChange::Remove { id } => match view.member(*id).map(|m| m.role) {
             None => Ok(Step::Nothing),
@@ -59,20 +59,20 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
                 if left.is_empty() {
                     return Err(format!("node {id} is the only voter: promote another first"));
                 }
-                step_to(view, me, left, *id)
+                change_voters(view, me, left, *id)
             }
         },
         MemberChange::Replace { old, new } => {
             let newcomer = member(view, *new)?;
-            let goes = view.member(*old).is_some();
-            if newcomer.role == MemberRole::Voter && !goes {
+            let old_is_member = view.member(*old).is_some();
+            if newcomer.role == MemberRole::Voter && !old_is_member {
                 return Ok(Step::Nothing);
             }
-            is_up_to_date(newcomer)?;
+            check_up_to_date(newcomer)?;
             let voters = voters.iter().copied().filter(|v| v != old).chain([*new]).collect();
             match view.member(*old).map(|m| m.role) {
-                Some(MemberRole::Learner) => Err(format!("node {old} has no vote to give: remove it, and promote {new}")),
-                _ => step_to(view, me, voters, *old),
+                Some(MemberRole::Learner) => Err(format!("node {old} is not a voter: remove it and promote {new}")),
+                _ => change_voters(view, me, voters, *old),
             }
         }
         MemberChange::Transfer { to } => {
@@ -80,42 +80,42 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
                 Some(to) => successor(view, me, &voters, Some(*to))?,
                 None => successor(view, me, &voters, None)?,
             };
-            Ok(if to == me { Step::Nothing } else { Step::Lead { to, then_go_on: false } })
+            Ok(if to == me { Step::Nothing } else { Step::Lead { to, continue_change: false } })
         }
     }
 }
 
 fn member(view: &MembersView, id: u64) -> Result<&MemberView, String> {
-    view.member(id).ok_or_else(|| format!("node {id} is no member: add it first"))
+    view.member(id).ok_or_else(|| format!("the group has no member {id}: add it first"))
 }
 
-fn is_there(member: &MemberView) -> bool {
+fn is_responsive(member: &MemberView) -> bool {
     member.answered_ms_ago.is_some_and(|ms| ms <= SILENT_MS_MAX)
 }
 
-fn is_up_to_date(member: &MemberView) -> Result<(), String> {
+fn check_up_to_date(member: &MemberView) -> Result<(), String> {
     let id = member.id;
-    if !is_there(member) {
-        return Err(format!("node {id} does not answer the leader: start it, and see that it is reached at {}", member.address));
+    if !is_responsive(member) {
+        return Err(format!("node {id} does not answer the leader: start it and check that it is reachable at {}", member.address));
     }
     match member.behind {
         Some(behind) if behind <= BEHIND_MAX => Ok(()),
         Some(behind) => Err(format!("node {id} is {behind} entries behind ({BEHIND_MAX} are allowed): wait until it has caught up")),
-        None => Err(format!("how far node {id} is, is not known yet: ask again in a moment")),
+        None => Err(format!("the replication lag of node {id} is not known yet: retry in a moment")),
     }
 }
 
 /// Checks that a majority of the new voters is running, because the change would stop the group
 /// otherwise. `moving` is the node that gains or loses its vote. If that is the leader, it
 /// transfers leadership first.
-fn step_to(view: &MembersView, me: u64, voters: BTreeSet<u64>, moving: u64) -> Result<Step, String> {
-    let there = voters.iter().filter(|id| view.member(**id).is_some_and(is_there)).count();
+fn change_voters(view: &MembersView, me: u64, voters: BTreeSet<u64>, moving: u64) -> Result<Step, String> {
+    let responsive = voters.iter().filter(|id| view.member(**id).is_some_and(is_responsive)).count();
     let needed = voters.len() / 2 + 1;
-    if there < needed {
-        let away: Vec<_> = voters.iter().filter(|id| !view.member(**id).is_some_and(is_there)).map(u64::to_string).collect();
+    if responsive < needed {
+        let unresponsive: Vec<_> = voters.iter().filter(|id| !view.member(**id).is_some_and(is_responsive)).map(u64::to_string).collect();
         return Err(format!(
-            "of the voters that there would be, {} do not answer, and {needed} of {} are needed: start them first",
-            away.join(", "),
+            "voters {} do not answer, and the group would need {needed} of {} after the change: start them first",
+            unresponsive.join(", "),
             voters.len()
         ));
     }
@@ -126,7 +126,7 @@ fn step_to(view: &MembersView, me: u64, voters: BTreeSet<u64>, moving: u64) -> R
             &voters.iter().copied().filter(|id| view.member(*id).is_some_and(|m| m.role == MemberRole::Voter)).collect(),
             None,
         )?;
-        return Ok(Step::Lead { to, then_go_on: true });
+        return Ok(Step::Lead { to, continue_change: true });
     }
     Ok(Step::Voters(voters))
 }
@@ -136,12 +136,12 @@ fn successor(view: &MembersView, me: u64, voters: &BTreeSet<u64>, wanted: Option
     if let Some(id) = wanted {
         let known = member(view, id)?;
         if known.role != MemberRole::Voter {
-            return Err(format!("node {id} has no vote: promote it first"));
+            return Err(format!("node {id} is not a voter: promote it first"));
         }
-        return is_up_to_date(known).map(|()| id);
+        return check_up_to_date(known).map(|()| id);
     }
     let others = view.members.iter().filter(|m| m.id != me && voters.contains(&m.id));
-    let ready = others.filter(|m| is_up_to_date(m).is_ok()).min_by_key(|m| (m.behind, m.id));
+    let ready = others.filter(|m| check_up_to_date(m).is_ok()).min_by_key(|m| (m.behind, m.id));
     ready.map(|m| m.id).ok_or_else(|| "no other voter is up to date: start one, or wait until it has caught up".to_owned())
 }
 
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_holds_already_is_no_work() {
+    fn skips_change_that_is_already_in_effect() {
         let view = group();
         for change in [
             MemberChange::Add { id: 4, address: "h:4".into() },
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_gets_a_vote_when_it_is_there_and_has_caught_up() {
+    fn promotes_only_responsive_up_to_date_learners() {
         let promote = || MemberChange::Promote { id: 4 };
         assert_eq!(step(&group(), promote()), Ok(Step::Voters([1, 2, 3, 4].into())));
         assert!(step(&with(|v| v.members[3].behind = Some(BEHIND_MAX + 1)), promote()).unwrap_err().contains("entries behind"));
@@ -204,34 +204,34 @@ mod tests {
         let why = step(&two_away, MemberChange::Promote { id: 4 }).unwrap_err();
         assert!(why.contains("2, 3 do not answer"), "{why}");
         let one_away = with(|v| v.members[1].answered_ms_ago = Some(60_000));
-        assert_eq!(step(&one_away, MemberChange::Remove { id: 2 }), Ok(Step::Voters([1, 3].into())), "who is away may go");
-        assert!(step(&one_away, MemberChange::Remove { id: 3 }).is_err(), "who is needed may not");
+        assert_eq!(step(&one_away, MemberChange::Remove { id: 2 }), Ok(Step::Voters([1, 3].into())), "an unresponsive voter can be removed");
+        assert!(step(&one_away, MemberChange::Remove { id: 3 }).is_err(), "a voter that the quorum needs cannot be removed");
         let alone = with(|v| v.members.truncate(1));
         assert!(step(&alone, MemberChange::Remove { id: 1 }).unwrap_err().contains("only voter"));
     }
 
     #[test]
-    fn the_leader_hands_over_before_it_goes() {
+    fn leader_transfers_leadership_before_its_removal() {
         let ahead = with(|v| v.members[1].behind = Some(7));
-        assert_eq!(step(&ahead, MemberChange::Remove { id: 1 }), Ok(Step::Lead { to: 3, then_go_on: true }));
-        assert_eq!(step(&ahead, MemberChange::Replace { old: 1, new: 4 }), Ok(Step::Lead { to: 3, then_go_on: true }));
+        assert_eq!(step(&ahead, MemberChange::Remove { id: 1 }), Ok(Step::Lead { to: 3, continue_change: true }));
+        assert_eq!(step(&ahead, MemberChange::Replace { old: 1, new: 4 }), Ok(Step::Lead { to: 3, continue_change: true }));
         assert_eq!(next_step(&ahead, 3, &MemberChange::Replace { old: 1, new: 4 }), Ok(Step::Voters([2, 3, 4].into())));
     }
 
     #[test]
     fn leadership_goes_to_a_voter_that_is_up_to_date() {
-        assert_eq!(step(&group(), MemberChange::Transfer { to: None }), Ok(Step::Lead { to: 2, then_go_on: false }));
-        assert_eq!(step(&group(), MemberChange::Transfer { to: Some(3) }), Ok(Step::Lead { to: 3, then_go_on: false }));
-        assert!(step(&group(), MemberChange::Transfer { to: Some(4) }).unwrap_err().contains("no vote"));
+        assert_eq!(step(&group(), MemberChange::Transfer { to: None }), Ok(Step::Lead { to: 2, continue_change: false }));
+        assert_eq!(step(&group(), MemberChange::Transfer { to: Some(3) }), Ok(Step::Lead { to: 3, continue_change: false }));
+        assert!(step(&group(), MemberChange::Transfer { to: Some(4) }).unwrap_err().contains("is not a voter: promote"));
         let late = with(|v| v.members[1].behind = Some(BEHIND_MAX + 1));
-        assert_eq!(step(&late, MemberChange::Transfer { to: None }), Ok(Step::Lead { to: 3, then_go_on: false }));
+        assert_eq!(step(&late, MemberChange::Transfer { to: None }), Ok(Step::Lead { to: 3, continue_change: false }));
         assert!(step(&late, MemberChange::Transfer { to: Some(2) }).is_err());
     }
 
     #[test]
-    fn a_learner_is_dropped_and_has_no_vote_to_give() {
+    fn learner_can_be_removed_but_not_replaced() {
         assert_eq!(step(&group(), MemberChange::Remove { id: 4 }), Ok(Step::DropLearner(4)));
         let five = with(|v| v.members.push(node(5, MemberRole::Learner)));
-        assert!(step(&five, MemberChange::Replace { old: 5, new: 4 }).unwrap_err().contains("no vote to give"));
+        assert!(step(&five, MemberChange::Replace { old: 5, new: 4 }).unwrap_err().contains("is not a voter: remove"));
     }
 }

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn the_membership_says_where_a_node_is_and_the_configuration_overrides_it() {
+    fn configured_address_overrides_membership() {
         let book = AddressBook::new(&BTreeMap::from([(1, "configured:1".to_owned())])).unwrap();
         let nodes = |list: &[(u64, &str)]| {
             let nodes: BTreeMap<u64, BasicNode> = list.iter().map(|(id, addr)| (*id, BasicNode::new(*addr))).collect();

@@ -3,7 +3,7 @@
 //! Small headers use postcard. Commands are copied as bytes, without parsing them. Memberships are
 //! rare and use JSON, which is easier to inspect.
 
-use super::{Entry, LogId, Proposed, TypeConfig, Vote};
+use super::{Entry, LogId, LogCommand, TypeConfig, Vote};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use openraft::BasicNode;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -18,10 +18,10 @@ pub enum CodecError {
     #[error("the membership does not parse: {0}")]
     Membership(#[from] serde_json::Error),
     /// The bytes end too early.
-    #[error("it is cut off")]
+    #[error("the message is truncated")]
     Short,
     /// More bytes follow.
-    #[error("{0} bytes follow its end")]
+    #[error("{0} unexpected bytes follow the message")]
     Long(usize),
 }
 
@@ -53,7 +53,7 @@ pub fn put<T: Serialize>(out: &mut Vec<u8>, value: &T) -> Result<(), postcard::E
 }
 
 /// Decodes a value that must fill `bytes` completely.
-pub fn whole<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T, CodecError> {
+pub fn decode_exact<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T, CodecError> {
     match postcard::take_from_bytes(bytes)? {
         (value, []) => Ok(value),
         (_, rest) => Err(CodecError::Long(rest.len())),
@@ -91,7 +91,7 @@ pub fn entry(mut bytes: Bytes) -> Result<Entry, CodecError> {
     let payload = match kind {
         Kind::Blank if bytes.is_empty() => EntryPayload::Blank,
         Kind::Blank => return Err(CodecError::Long(bytes.len())),
-        Kind::Command => EntryPayload::Normal(Proposed::of_bytes(bytes)),
+        Kind::Command => EntryPayload::Normal(LogCommand::from_bytes(bytes)),
         Kind::Membership => EntryPayload::Membership(serde_json::from_slice::<Membership<u64, BasicNode>>(&bytes)?),
     };
     Ok(Entry { log_id, payload })
@@ -129,14 +129,14 @@ pub fn append(mut bytes: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, Code
 }
 
 /// Appends a follower's encoded response to `out`.
-pub fn put_appended(out: &mut Vec<u8>, answer: &AppendEntriesResponse<TypeConfig>) -> Result<(), postcard::Error> {
+pub fn put_append_response(out: &mut Vec<u8>, answer: &AppendEntriesResponse<TypeConfig>) -> Result<(), postcard::Error> {
     put(out, answer)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::Written;
+    use crate::raft::EncodedRequest;
     use openraft::entry::RaftEntry as _;
     use picket_core::coordination::{Command, Proposer, Request};
     use picket_core::ids::{AgentKind, Principal};
@@ -145,8 +145,8 @@ mod tests {
 
     fn entries() -> Vec<Entry> {
         let id = |index| openraft::testing::log_id::<TypeConfig>(7, 2, index);
-        let written = Written::new(&Request { request_id: "r".into(), command: Command::Tick }).unwrap();
-        let command = Proposed::new(Principal::Node(2), written, None, Timestamp(4)).unwrap();
+        let encoded = EncodedRequest::new(&Request { request_id: "r".into(), command: Command::Tick }).unwrap();
+        let command = LogCommand::new(Principal::Node(2), encoded, None, Timestamp(4)).unwrap();
         let nodes: BTreeMap<u64, BasicNode> = [(1, BasicNode::new("a:1")), (2, BasicNode::new("b:2"))].into();
         let membership = Membership::new(vec![BTreeSet::from([1])], nodes).unwrap();
         vec![
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leaders_message_reads_back() {
+    fn append_request_round_trips() {
         let id = |index| openraft::testing::log_id::<TypeConfig>(7, 2, index);
         let message = AppendEntriesRequest {
             vote: Vote::new_committed(9, 3),
@@ -190,10 +190,10 @@ mod tests {
 
     /// Existing logs contain these bytes, so the encoding must not change.
     #[test]
-    fn a_command_is_written_as_ever() {
+    fn command_encoding_is_stable() {
         let request = Request { request_id: "r".into(), command: Command::Tick };
         let text = hex::encode(r#"{"request_id":"r","command":{"command":"tick"}}"#);
-        for (principal, written) in [
+        for (principal, encoded) in [
             (Principal::Agent(AgentKind::SecOps), "0002"),
             (Principal::Observer("east".into()), "010465617374"),
             (Principal::Actuator("east".into()), "020465617374"),
@@ -203,18 +203,18 @@ mod tests {
             (Principal::Gateway, "06"),
         ] {
             let proposer = Some(Proposer { node: 1, term: 2 });
-            let command = Proposed::new(principal.clone(), Written::new(&request).unwrap(), proposer, Timestamp(-1)).unwrap();
+            let command = LogCommand::new(principal.clone(), EncodedRequest::new(&request).unwrap(), proposer, Timestamp(-1)).unwrap();
             let log_id = openraft::testing::log_id::<TypeConfig>(7, 2, 300);
             let mut bytes = Vec::new();
             put_entry(&mut bytes, &Entry { log_id, payload: EntryPayload::Normal(command) }).unwrap();
-            assert_eq!(hex::encode(&bytes), format!("07ac0201{written}01010201{text}"), "{principal}");
+            assert_eq!(hex::encode(&bytes), format!("07ac0201{encoded}01010201{text}"), "{principal}");
             let EntryPayload::Normal(read) = entry(bytes.into()).unwrap().payload else { panic!("{principal}") };
             assert_eq!(read.read().unwrap().0.principal, principal);
         }
     }
 
     #[test]
-    fn answers_read_back() {
+    fn append_responses_round_trip() {
         let id = openraft::testing::log_id::<TypeConfig>(7, 2, 5);
         for answer in [
             AppendEntriesResponse::Success,
@@ -223,8 +223,8 @@ mod tests {
             AppendEntriesResponse::HigherVote(Vote::new(8, 1)),
         ] {
             let mut bytes = Vec::new();
-            put_appended(&mut bytes, &answer).unwrap();
-            assert_eq!(whole::<AppendEntriesResponse<TypeConfig>>(&bytes).unwrap(), answer);
+            put_append_response(&mut bytes, &answer).unwrap();
+            assert_eq!(decode_exact::<AppendEntriesResponse<TypeConfig>>(&bytes).unwrap(), answer);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The environment of a node: runtime, disk and network.
 
-use super::{Effect, Entry, Proposed, TypeConfig, Vote};
+use super::{Effect, Entry, LogCommand, TypeConfig, Vote};
 use crate::api::peer_calls::PeerCalls;
 use crate::disk::{Disk, Files};
 use openraft::impls::leader_id_std::LeaderId;
@@ -11,14 +11,14 @@ use picket_state_machine::State;
 /// The entries are the same; the runtime, disk and network differ.
 pub trait Host:
     RaftTypeConfig<
-        D = Proposed,
+        D = LogCommand,
         R = Effect,
         NodeId = u64,
         Node = BasicNode,
         Term = u64,
         LeaderId = LeaderId<u64, u64>,
         Vote = Vote,
-        Payload = EntryPayload<Proposed, u64, BasicNode>,
+        Payload = EntryPayload<LogCommand, u64, BasicNode>,
         Entry = Entry,
     >
 {

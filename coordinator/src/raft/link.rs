@@ -4,8 +4,8 @@ use super::addresses::AddressBook;
 use super::wire::ALPN;
 use crate::pki;
 use crate::tls::{Identity, TlsError, principal_of};
-use picket_coordinator_transport::connection::{Connection, Lost};
-use picket_coordinator_transport::frame::{self, Frame, Incoming};
+use picket_coordinator_transport::connection::{Connection, CallFailure};
+use picket_coordinator_transport::frame::{self, Frame, FrameReader};
 use picket_core::ids::Principal;
 use rand::{RngExt as _, SeedableRng as _};
 use rustls::pki_types::ServerName;
@@ -64,19 +64,19 @@ impl Dialer {
         // The certificate must belong to the requested node, whatever the address.
         let name = ServerName::try_from(pki::node_host(node)).map_err(|e| e.to_string())?;
         let mut stream = self.tls.connect(name, stream).await.map_err(|e| format!("{address}: {e}"))?;
-        let shown = stream.get_ref().1.peer_certificates().and_then(|c| c.first()).ok_or("it showed no certificate")?;
-        match principal_of(shown) {
-            Ok(Principal::Node(shown)) if shown == node => {}
+        let presented = stream.get_ref().1.peer_certificates().and_then(|c| c.first()).ok_or("it presented no certificate")?;
+        match principal_of(presented) {
+            Ok(Principal::Node(presented)) if presented == node => {}
             other => return Err(format!("{address} is {other:?}, not node {node}")),
         }
         if stream.get_ref().1.alpn_protocol() != Some(ALPN) {
-            return Err(format!("{address} does not speak {}", String::from_utf8_lossy(ALPN)));
+            return Err(format!("{address} does not support the protocol {}", String::from_utf8_lossy(ALPN)));
         }
         let incoming = self.greet(&mut stream, node).await?;
         Ok(Connection::start(stream, incoming))
     }
 
-    async fn greet(&self, stream: &mut TlsStream<TcpStream>, node: u64) -> Result<Incoming, String> {
+    async fn greet(&self, stream: &mut TlsStream<TcpStream>, node: u64) -> Result<FrameReader, String> {
         let (kind, body) = (self.greeting)(node);
         let mut out = Vec::new();
         frame::put(&mut out, 0, kind, |out: &mut Vec<u8>| {
@@ -86,21 +86,21 @@ impl Dialer {
         .map_err(|e| e.to_string())?;
         stream.write_all(&out).await.map_err(|e| e.to_string())?;
         stream.flush().await.map_err(|e| e.to_string())?;
-        let mut incoming = Incoming::new();
+        let mut incoming = FrameReader::new();
         loop {
             if let Some(Frame { kind, body, .. }) = incoming.frame().map_err(|e| e.to_string())? {
-                incoming.greeted();
+                incoming.allow_large_frames();
                 return if kind == 0 { Ok(incoming) } else { Err(String::from_utf8_lossy(&body).into_owned()) };
             }
             if incoming.read(stream).await.map_err(|e| e.to_string())? == 0 {
-                return Err("it closed the connection without a word".to_owned());
+                return Err("it closed the connection without answering the greeting".to_owned());
             }
         }
     }
 }
 
 /// Back-off after failed attempts.
-struct Failures {
+struct Backoff {
     pause_ms: u64,
     not_before: Option<(Instant, String)>,
 }
@@ -111,14 +111,14 @@ pub struct Link {
     dialer: Arc<Dialer>,
     current: RwLock<Option<Arc<Connection>>>,
     /// The lock also limits this link to one attempt at a time.
-    failures: Mutex<Failures>,
+    backoff: Mutex<Backoff>,
 }
 
 impl Link {
     /// Creates the link without connecting.
     pub fn new(node: u64, dialer: Arc<Dialer>) -> Self {
-        let failures = Mutex::new(Failures { pause_ms: PAUSE_MIN_MS, not_before: None });
-        Self { node, dialer, current: RwLock::default(), failures }
+        let backoff = Mutex::new(Backoff { pause_ms: PAUSE_MIN_MS, not_before: None });
+        Self { node, dialer, current: RwLock::default(), backoff }
     }
 
     pub const fn node(&self) -> u64 {
@@ -137,11 +137,11 @@ impl Link {
         if let Some(connection) = self.open() {
             return Ok(connection);
         }
-        let mut failures = self.failures.lock().await;
+        let mut backoff = self.backoff.lock().await;
         if let Some(connection) = self.open() {
             return Ok(connection);
         }
-        if let Some((until, why)) = &failures.not_before
+        if let Some((until, why)) = &backoff.not_before
             && Instant::now() < *until
         {
             return Err(CallError::Unreachable(self.node, why.clone()));
@@ -149,14 +149,14 @@ impl Link {
         let dialed = tokio::time::timeout(DIAL_TIMEOUT, self.dialer.dial(self.node)).await;
         match dialed.unwrap_or_else(|_| Err(format!("no connection within {DIAL_TIMEOUT:?}"))) {
             Ok(connection) => {
-                *failures = Failures { pause_ms: PAUSE_MIN_MS, not_before: None };
+                *backoff = Backoff { pause_ms: PAUSE_MIN_MS, not_before: None };
                 *self.current.write().unwrap_or_else(PoisonError::into_inner) = Some(connection.clone());
                 Ok(connection)
             }
             Err(why) => {
-                let pause_ms = failures.pause_ms;
+                let pause_ms = backoff.pause_ms;
                 let jittered = jittered_ms(pause_ms);
-                *failures = Failures {
+                *backoff = Backoff {
                     pause_ms: (pause_ms * 2).min(PAUSE_MAX_MS),
                     not_before: Some((Instant::now() + Duration::from_millis(jittered), why.clone())),
                 };
@@ -170,11 +170,11 @@ impl Link {
     ///
     /// # Errors
     /// Returns an error if connecting fails.
-    pub async fn connection_after_pause(&self) -> Result<Arc<Connection>, CallError> {
+    pub async fn connection_after_backoff(&self) -> Result<Arc<Connection>, CallError> {
         if let Some(connection) = self.open() {
             return Ok(connection);
         }
-        let not_before = self.failures.lock().await.not_before.as_ref().map(|(until, _)| *until);
+        let not_before = self.backoff.lock().await.not_before.as_ref().map(|(until, _)| *until);
         if let Some(until) = not_before {
             tokio::time::sleep_until(until).await;
         }
@@ -199,7 +199,7 @@ impl Link {
     }
 
     /// Turns a lost call into an error that names the node.
-    pub fn failed(&self, lost: &Lost) -> CallError {
+    pub fn failed(&self, lost: &CallFailure) -> CallError {
         CallError::Failed(self.node, lost.to_string())
     }
 }
@@ -207,7 +207,7 @@ impl Link {
 impl Drop for Link {
     fn drop(&mut self) {
         if let Some(connection) = self.current.get_mut().unwrap_or_else(PoisonError::into_inner).take() {
-            connection.end("this node has no more to say".to_owned());
+            connection.end("this node closed the connection".to_owned());
         }
     }
 }

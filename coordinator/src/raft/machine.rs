@@ -1,7 +1,7 @@
 //! The state machine for openraft: the state in memory, the snapshots on disk.
 
 use super::snapshot_file::SnapshotFile;
-use super::{Effect, Entry, Host, LogId, Membership, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, Unreadable};
+use super::{Effect, Entry, Host, LogId, Membership, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, ParseError};
 use crate::disk::{Disk, Files};
 use crate::log::{LogError, durable};
 use crate::planted::{Fault, is_planted, local_number};
@@ -20,9 +20,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::watch;
 
 /// Maximum number of entries applied before the lock is released for readers.
-const ENTRIES_AT_ONCE: usize = 64;
+const APPLY_BATCH: usize = 64;
 
-struct Applied {
+struct AppliedState {
     last: Option<LogId>,
     membership: StoredMembership,
     state: State,
@@ -30,7 +30,7 @@ struct Applied {
     bytes: u64,
 }
 
-impl Applied {
+impl AppliedState {
     fn apply<C: Host>(&mut self, entry: &Entry) -> io::Result<Effect> {
         let effect = match &entry.payload {
             EntryPayload::Blank => Effect::Nothing,
@@ -42,14 +42,14 @@ impl Applied {
             EntryPayload::Normal(proposed) => {
                 self.bytes += proposed.bytes().len() as u64;
                 let unreadable =
-                    |e: Unreadable| io::Error::new(io::ErrorKind::InvalidData, format!("entry {} is no command: {e}", entry.log_id));
-                let (said, at) = proposed.read().map_err(unreadable)?;
-                if let Command::RaiseRules { level } = said.request.command {
+                    |e: ParseError| io::Error::new(io::ErrorKind::InvalidData, format!("entry {} is not a valid command: {e}", entry.log_id));
+                let (attributed, at) = proposed.read().map_err(unreadable)?;
+                if let Command::RaiseRules { level } = attributed.request.command {
                     RuleLevel(level).known().map_err(io::Error::other)?;
                 }
-                let mut reply = picket_state_machine::apply(&mut self.state, &said, at).answer;
+                let mut reply = picket_state_machine::apply(&mut self.state, &attributed, at).answer;
                 if is_planted(Fault::TokenFromLocalCounter) {
-                    spoil_tokens(&mut reply);
+                    corrupt_tokens(&mut reply);
                 }
                 Effect::Replied(Box::new(reply))
             }
@@ -63,28 +63,28 @@ impl Applied {
 /// The replicated state of one node. Clones share it.
 #[derive(Clone)]
 pub struct Machine<C: Host = TypeConfig> {
-    applied: Arc<RwLock<Applied>>,
+    applied: Arc<RwLock<AppliedState>>,
     revision: watch::Sender<u64>,
     file: SnapshotFile<C::Disk>,
-    founding: Arc<str>,
+    settings_json: Arc<str>,
 }
 
 /// Returns the settings that are stored with the group's data, and stores `settings` if there are
 /// none. They are kept as text, so that every start parses the same. Replaying an old log with
 /// other settings would produce a state that differs from the other nodes.
-pub(super) async fn founding_settings(disk: &impl Disk, dir: &Path, settings: &Settings) -> Result<String, LogError> {
+pub(super) async fn load_or_store_settings(disk: &impl Disk, dir: &Path, settings: &Settings) -> Result<String, LogError> {
     let path = dir.join("settings");
     let damaged = |why: String| LogError::Damaged { path: path.clone(), offset: 0, why };
     let wanted = serde_json::to_string(settings).map_err(|e| damaged(e.to_string()))?;
-    let Some(kept) = durable::read(disk, &path)? else {
+    let Some(stored) = durable::read(disk, &path)? else {
         durable::replace(disk, &path, &[wanted.as_bytes()]).await?;
         return Ok(wanted);
     };
-    let kept = String::from_utf8(kept).map_err(|e| damaged(e.to_string()))?;
-    if kept != wanted {
-        tracing::warn!(file = %path.display(), "the configuration's settings differ from those that this group was founded with, which stay in force");
+    let stored = String::from_utf8(stored).map_err(|e| damaged(e.to_string()))?;
+    if stored != wanted {
+        tracing::warn!(file = %path.display(), "the configured settings differ from those that the group was created with; the original settings stay in force");
     }
-    Ok(kept)
+    Ok(stored)
 }
 
 impl Machine {
@@ -101,35 +101,35 @@ impl<C: Host> Machine<C> {
     /// Same as [`Machine::open`], on a given disk.
     pub async fn open_on(disk: C::Disk, dir: &Path, settings: Settings) -> Result<Self, LogError> {
         let file = SnapshotFile::in_dir(disk.clone(), dir);
-        let founding = founding_settings(&disk, dir, &settings).await?;
+        let settings_json = load_or_store_settings(&disk, dir, &settings).await?;
         let settings =
-            serde_json::from_str(&founding).map_err(|e| file.damaged(0, &format!("the settings beside it do not parse: {e}")))?;
+            serde_json::from_str(&settings_json).map_err(|e| file.damaged(0, &format!("the stored settings cannot be parsed: {e}")))?;
         let applied = match file.read().await? {
-            None => Applied { last: None, membership: StoredMembership::default(), state: State::new(settings), bytes: 0 },
+            None => AppliedState { last: None, membership: StoredMembership::default(), state: State::new(settings), bytes: 0 },
             Some((meta, json)) => {
                 let state = snapshot::read(&json).map_err(|e| file.damaged(0, &e.to_string()))?;
-                Applied { last: meta.last_log_id, membership: meta.last_membership, state, bytes: 0 }
+                AppliedState { last: meta.last_log_id, membership: meta.last_membership, state, bytes: 0 }
             }
         };
         let revision = watch::Sender::new(applied.state.revision());
-        Ok(Self { applied: Arc::new(RwLock::new(applied)), revision, file, founding: founding.into() })
+        Ok(Self { applied: Arc::new(RwLock::new(applied)), revision, file, settings_json: settings_json.into() })
     }
 
     /// Returns the digest of the settings in force. It is equal on all nodes of a group.
     #[must_use]
     pub fn settings_digest(&self) -> String {
-        hex::encode(Sha256::digest(self.founding.as_bytes()))
+        hex::encode(Sha256::digest(self.settings_json.as_bytes()))
     }
 
-    /// Reads the state. Keep `look` short, because it blocks the application of new entries.
-    pub fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
-        self.read_at(|state, _| look(state))
+    /// Reads the state. Keep `reader` short, because it blocks the application of new entries.
+    pub fn read<T>(&self, reader: impl FnOnce(&State) -> T) -> T {
+        self.read_at(|state, _| reader(state))
     }
 
     /// Reads the state together with the id of the last applied entry.
-    pub fn read_at<T>(&self, look: impl FnOnce(&State, Option<LogId>) -> T) -> T {
+    pub fn read_at<T>(&self, reader: impl FnOnce(&State, Option<LogId>) -> T) -> T {
         let applied = self.applied.read().unwrap_or_else(PoisonError::into_inner);
-        look(&applied.state, applied.last)
+        reader(&applied.state, applied.last)
     }
 
     /// Returns the bytes of commands applied since the last snapshot was started. A restart would
@@ -144,13 +144,13 @@ impl<C: Host> Machine<C> {
         self.revision.subscribe()
     }
 
-    fn announce(&self, revision: u64) {
+    fn publish_revision(&self, revision: u64) {
         self.revision.send_if_modified(|now| std::mem::replace(now, revision) != revision);
     }
 
     async fn write_file(&self, meta: SnapshotMeta, json: Vec<u8>) -> io::Result<Vec<u8>> {
         let file = self.file.clone();
-        C::Disk::aside(async move { file.write(&meta, &json).await.map(|()| json) }).await?
+        C::Disk::run_blocking(async move { file.write(&meta, &json).await.map(|()| json) }).await?
     }
 }
 
@@ -167,7 +167,7 @@ impl<C: Host> RaftStateMachine<C> for Machine<C> {
     where
         Strm: Stream<Item = Result<EntryResponder<C>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut entries = entries.ready_chunks(ENTRIES_AT_ONCE);
+        let mut entries = entries.ready_chunks(APPLY_BATCH);
         while let Some(chunk) = entries.next().await {
             let mut answered = Vec::with_capacity(chunk.len());
             let revision = {
@@ -182,7 +182,7 @@ impl<C: Host> RaftStateMachine<C> for Machine<C> {
             for (responder, effect) in answered {
                 responder.send(effect);
             }
-            self.announce(revision);
+            self.publish_revision(revision);
         }
         Ok(())
     }
@@ -197,14 +197,14 @@ impl<C: Host> RaftStateMachine<C> for Machine<C> {
         self.write_file(meta.clone(), text).await?;
         let revision = state.revision();
         *self.applied.write().unwrap_or_else(PoisonError::into_inner) =
-            Applied { last: meta.last_log_id, membership: meta.last_membership.clone(), state, bytes: 0 };
-        self.announce(revision);
+            AppliedState { last: meta.last_log_id, membership: meta.last_membership.clone(), state, bytes: 0 };
+        self.publish_revision(revision);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         let file = self.file.clone();
-        let found = C::Disk::aside(async move { file.read().await }).await??;
+        let found = C::Disk::run_blocking(async move { file.read().await }).await??;
         Ok(found.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
     }
 }
@@ -220,7 +220,7 @@ impl<C: Host> RaftSnapshotBuilder<C> for Machine<C> {
             (meta, applied.state.rule_level(), applied.state.frozen())
         };
         // The state is a frozen copy, so commands are applied while it is written.
-        let json = C::Disk::aside(async move { snapshot::write(&frozen, level) }).await??;
+        let json = C::Disk::run_blocking(async move { snapshot::write(&frozen, level) }).await??;
         let json = if is_planted(Fault::SnapshotWithoutAnswers) { without_answers(&json)? } else { json };
         let snapshot = self.write_file(meta.clone(), json).await?;
         Ok(Snapshot { meta, snapshot })
@@ -240,13 +240,13 @@ fn without_answers(json: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
     if let Some(answers) = state.pointer_mut("/dedupe/by_principal") {
         *answers = serde_json::json!({});
     }
-    let mut spoilt = json[..at].to_vec();
-    serde_json::to_writer(&mut spoilt, &state)?;
-    Ok(spoilt)
+    let mut corrupted = json[..at].to_vec();
+    serde_json::to_writer(&mut corrupted, &state)?;
+    Ok(corrupted)
 }
 
 /// Implements `Fault::TokenFromLocalCounter`.
-fn spoil_tokens(reply: &mut Reply) {
+fn corrupt_tokens(reply: &mut Reply) {
     if let Reply::Leased { tokens, .. } = reply {
         tokens.values_mut().for_each(|token| *token = FencingToken(local_number()));
     }

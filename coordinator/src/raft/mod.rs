@@ -2,18 +2,18 @@
 
 pub mod addresses;
 pub mod codec;
-pub(crate) mod founding;
+pub(crate) mod bootstrap;
 mod host;
 pub mod link;
 pub mod machine;
 pub mod network;
-mod proposed;
-pub mod received;
+mod log_command;
+pub mod validate;
 mod snapshot_file;
 pub mod wire;
 
 pub use host::Host;
-pub use proposed::{Proposed, Unreadable, Written};
+pub use log_command::{LogCommand, ParseError, EncodedRequest};
 
 use openraft::impls::leader_id_std;
 use picket_state_machine::Reply;
@@ -31,7 +31,7 @@ pub enum Effect {
 openraft::declare_raft_types!(
     /// The types that openraft is configured with.
     pub TypeConfig:
-        D = Proposed,
+        D = LogCommand,
         R = Effect,
         NodeId = u64,
         Node = openraft::BasicNode,

@@ -2,7 +2,7 @@
 
 use super::addresses::{Address, AddressBook};
 use super::link::{CallError, Dialer, Link};
-use super::wire::{Greeting, SnapshotHead, ask};
+use super::wire::{Greeting, SnapshotHeader, call_kind};
 use super::{Snapshot, TypeConfig, Vote, codec};
 use crate::api::error::Problem;
 use crate::tls::{Identity, TlsError};
@@ -15,7 +15,7 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend};
-use picket_coordinator_transport::connection::{Connection, Lost, Sent};
+use picket_coordinator_transport::connection::{Connection, CallFailure, PendingCall};
 use picket_coordinator_transport::frame::Frame;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -69,7 +69,7 @@ impl Peers {
         let greeting = move |to| {
             let body = postcard::to_stdvec(&Greeting { from: me, to, settings: settings.clone() });
             // Serialising this struct cannot fail. The other node would refuse an empty greeting.
-            (ask::GREET, body.unwrap_or_default())
+            (call_kind::GREET, body.unwrap_or_default())
         };
         let dialer = Arc::new(Dialer::new(identity, addresses.clone(), Arc::new(greeting))?);
         Ok(Self { dialer, links: Arc::default(), addresses, settings_digest: settings_digest.into() })
@@ -107,7 +107,7 @@ impl Peers {
     /// # Errors
     /// Returns an error if there is no answer in time.
     pub async fn call(&self, node: u64, kind: u8, body: &[u8], timeout: Duration) -> Result<Answer, CallError> {
-        let lane = if kind == ask::FORWARD { Lane::Entries } else { Lane::Control };
+        let lane = if kind == call_kind::FORWARD { Lane::Entries } else { Lane::Control };
         let write = |out: &mut Vec<u8>| -> Result<(), String> {
             out.extend_from_slice(body);
             Ok(())
@@ -117,16 +117,16 @@ impl Peers {
 }
 
 fn read_answer(frame: Frame) -> Answer {
-    if frame.kind == super::wire::answer::DONE { Answer::Done(frame) } else { Answer::Problem(Problem::of_bytes(&frame.body)) }
+    if frame.kind == super::wire::answer::DONE { Answer::Done(frame) } else { Answer::Problem(Problem::from_bytes(&frame.body)) }
 }
 
 fn failed(node: u64, why: impl ToString) -> CallError {
     CallError::Failed(node, why.to_string())
 }
 
-fn done<T: DeserializeOwned>(node: u64, frame: Frame) -> Result<T, CallError> {
+fn decode_answer<T: DeserializeOwned>(node: u64, frame: Frame) -> Result<T, CallError> {
     match read_answer(frame) {
-        Answer::Done(frame) => codec::whole(&frame.body).map_err(|e| failed(node, format!("its answer does not parse: {e}"))),
+        Answer::Done(frame) => codec::decode_exact(&frame.body).map_err(|e| failed(node, format!("its answer does not parse: {e}"))),
         Answer::Problem(problem) => Err(failed(node, format!("it answered {}: {}", problem.status, problem.why))),
     }
 }
@@ -163,59 +163,59 @@ pub struct Peer {
 impl Peer {
     async fn rpc<Q: Serialize, A: DeserializeOwned>(&self, kind: u8, body: &Q, timeout: Duration) -> Result<A, RPCError<TypeConfig>> {
         let answer = self.link.call(kind, |out| codec::put(out, body), timeout).await;
-        answer.and_then(|frame| done(self.link.node(), frame)).map_err(|e| rpc_error(&e))
+        answer.and_then(|frame| decode_answer(self.link.node(), frame)).map_err(|e| rpc_error(&e))
     }
 
     /// Sends a chunk of a snapshot, then waits until fewer than `CHUNKS_IN_FLIGHT` are unanswered.
-    async fn chunk(&self, connection: &Arc<Connection>, on_the_way: &mut VecDeque<Sent>, bytes: &[u8]) -> Result<(), Lost> {
+    async fn send_chunk(&self, connection: &Arc<Connection>, in_flight: &mut VecDeque<PendingCall>, bytes: &[u8]) -> Result<(), CallFailure> {
         let write = |out: &mut Vec<u8>| -> Result<(), String> {
             out.extend_from_slice(bytes);
             Ok(())
         };
-        on_the_way.push_back(connection.send(ask::SNAPSHOT_CHUNK, write)?);
-        while on_the_way.len() >= CHUNKS_IN_FLIGHT {
-            self.arrived(on_the_way).await?;
+        in_flight.push_back(connection.send(call_kind::SNAPSHOT_CHUNK, write)?);
+        while in_flight.len() >= CHUNKS_IN_FLIGHT {
+            self.await_oldest(in_flight).await?;
         }
         Ok(())
     }
 
-    async fn arrived(&self, on_the_way: &mut VecDeque<Sent>) -> Result<(), Lost> {
-        let Some(sent) = on_the_way.pop_front() else { return Ok(()) };
+    async fn await_oldest(&self, in_flight: &mut VecDeque<PendingCall>) -> Result<(), CallFailure> {
+        let Some(sent) = in_flight.pop_front() else { return Ok(()) };
         match read_answer(sent.answer(APPEND_TIMEOUT).await?) {
             Answer::Done(_) => Ok(()),
-            Answer::Problem(problem) => Err(Lost::NotSent(problem.why)),
+            Answer::Problem(problem) => Err(CallFailure::NotSent(problem.why)),
         }
     }
 
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot, timeout: Duration) -> Result<SnapshotResponse<TypeConfig>, CallError> {
         let node = self.link.node();
         let connection = self.link.connection().await?;
-        let lost = |e: Lost| self.link.failed(&e);
-        let head = SnapshotHead { vote, meta: snapshot.meta, len_bytes: snapshot.snapshot.len() as u64 };
-        let begun = connection.send(ask::SNAPSHOT_BEGIN, |out| serde_json::to_writer(out, &head)).map_err(lost)?;
-        let mut on_the_way = VecDeque::from([begun]);
+        let lost = |e: CallFailure| self.link.failed(&e);
+        let head = SnapshotHeader { vote, meta: snapshot.meta, len_bytes: snapshot.snapshot.len() as u64 };
+        let begun = connection.send(call_kind::SNAPSHOT_BEGIN, |out| serde_json::to_writer(out, &head)).map_err(lost)?;
+        let mut in_flight = VecDeque::from([begun]);
         for bytes in snapshot.snapshot.chunks(CHUNK_BYTES) {
-            self.chunk(&connection, &mut on_the_way, bytes).await.map_err(lost)?;
+            self.send_chunk(&connection, &mut in_flight, bytes).await.map_err(lost)?;
         }
-        while !on_the_way.is_empty() {
-            self.arrived(&mut on_the_way).await.map_err(lost)?;
+        while !in_flight.is_empty() {
+            self.await_oldest(&mut in_flight).await.map_err(lost)?;
         }
-        let ended = connection.send(ask::SNAPSHOT_END, |_| Ok::<_, String>(())).map_err(lost)?;
-        done(node, ended.answer(timeout).await.map_err(lost)?)
+        let ended = connection.send(call_kind::SNAPSHOT_END, |_| Ok::<_, String>(())).map_err(lost)?;
+        decode_answer(node, ended.answer(timeout).await.map_err(lost)?)
     }
 }
 
 /// Converts a follower's response into openraft's type for streams.
-fn appended(node: u64, frame: Frame, message: &Ends) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
-    let answer: AppendEntriesResponse<TypeConfig> = done(node, frame).map_err(|e| rpc_error(&e))?;
+fn append_result(node: u64, frame: Frame, message: &LogRange) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
+    let answer: AppendEntriesResponse<TypeConfig> = decode_answer(node, frame).map_err(|e| rpc_error(&e))?;
     if answer.is_conflict() && message.prev.is_none() {
-        return Err(rpc_error(&failed(node, "it says that the beginning of the log conflicts with its own")));
+        return Err(rpc_error(&failed(node, "it reported a conflict before the first log entry")));
     }
     Ok(answer.into_stream_result(message.prev, message.last))
 }
 
 /// The log positions before the first and at the last entry of a message.
-struct Ends {
+struct LogRange {
     prev: Option<super::LogId>,
     last: Option<super::LogId>,
 }
@@ -228,8 +228,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let answer = self.link.call(ask::APPEND, |out| codec::put_append(out, &rpc), option.hard_ttl()).await;
-        answer.and_then(|frame| done(self.link.node(), frame)).map_err(|e| rpc_error(&e))
+        let answer = self.link.call(call_kind::APPEND, |out| codec::put_append(out, &rpc), option.hard_ttl()).await;
+        answer.and_then(|frame| decode_answer(self.link.node(), frame)).map_err(|e| rpc_error(&e))
     }
 
     /// Pipelines append requests. They share one connection, and the follower processes them in
@@ -245,17 +245,17 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         Box::pin(async move {
             // openraft's own back-off is part of `input`, which is read only once there is a
             // connection. Without waiting here, openraft would retry in a tight loop.
-            let connection = self.link.connection_after_pause().await.map_err(|e| rpc_error(&e))?;
+            let connection = self.link.connection_after_backoff().await.map_err(|e| rpc_error(&e))?;
             let link = &self.link;
             let answers = input.map(move |rpc| {
-                let ends = Ends { prev: rpc.prev_log_id, last: rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id) };
-                let sent = connection.send(ask::APPEND, |out| codec::put_append(out, &rpc));
+                let range = LogRange { prev: rpc.prev_log_id, last: rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id) };
+                let sent = connection.send(call_kind::APPEND, |out| codec::put_append(out, &rpc));
                 async move {
                     let frame = match sent {
                         Ok(sent) => sent.answer(APPEND_TIMEOUT).await,
                         Err(lost) => Err(lost),
                     };
-                    appended(link.node(), frame.map_err(|e| rpc_error(&link.failed(&e)))?, &ends)
+                    append_result(link.node(), frame.map_err(|e| rpc_error(&link.failed(&e)))?, &range)
                 }
             });
             Ok(Box::pin(answers.buffered(APPENDS_IN_FLIGHT)) as BoxStream<'s, _>)
@@ -263,7 +263,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     }
 
     async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.rpc(ask::VOTE, &rpc, option.hard_ttl()).await
+        self.rpc(call_kind::VOTE, &rpc, option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -271,7 +271,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.rpc(ask::PRE_VOTE, &rpc, option.hard_ttl()).await
+        self.rpc(call_kind::PRE_VOTE, &rpc, option.hard_ttl()).await
     }
 
     async fn transfer_leader(
@@ -279,7 +279,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.rpc(ask::TRANSFER_LEADER, &rpc, option.hard_ttl()).await
+        self.rpc(call_kind::TRANSFER_LEADER, &rpc, option.hard_ttl()).await
     }
 
     async fn full_snapshot(

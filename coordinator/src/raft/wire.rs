@@ -1,6 +1,6 @@
 //! The protocol between nodes: kinds of frames, and the payloads that openraft does not define.
 
-use super::{LogId, SnapshotMeta, Unreadable, Vote, Written};
+use super::{LogId, SnapshotMeta, ParseError, Vote, EncodedRequest};
 use bytes::Bytes;
 use picket_core::ids::Principal;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub const ALPN: &[u8] = b"picket-raft/1";
 
 /// Kinds of requests.
-pub mod ask {
+pub mod call_kind {
     /// The first frame of a connection: [`super::Greeting`].
     pub const GREET: u8 = 0;
     /// Log entries and heartbeats.
@@ -23,9 +23,9 @@ pub mod ask {
     pub const TRANSFER_LEADER: u8 = 4;
     /// Asks the leader for the log index that a linearizable read must wait for.
     pub const READ_INDEX: u8 = 5;
-    /// A client's command forwarded by a follower: [`super::Speaker`], then the request's JSON.
+    /// A client's command forwarded by a follower: [`super::ForwardHeader`], then the request's JSON.
     pub const FORWARD: u8 = 6;
-    /// Starts a snapshot: [`super::SnapshotHead`] as JSON.
+    /// Starts a snapshot: [`super::SnapshotHeader`] as JSON.
     pub const SNAPSHOT_BEGIN: u8 = 7;
     /// The next chunk of the snapshot.
     pub const SNAPSHOT_CHUNK: u8 = 8;
@@ -60,7 +60,7 @@ pub struct Greeting {
 
 /// Precedes a snapshot. Its bytes follow in chunks.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct SnapshotHead {
+pub struct SnapshotHeader {
     pub vote: Vote,
     pub meta: SnapshotMeta,
     /// Total length of the chunks.
@@ -69,22 +69,22 @@ pub struct SnapshotHead {
 
 /// The principal of a forwarded command. The follower took it from the client's certificate.
 #[derive(Serialize, Deserialize)]
-pub struct Speaker {
+pub struct ForwardHeader {
     pub principal: Principal,
 }
 
 /// A command forwarded to the leader.
 #[derive(Clone, Debug)]
-pub struct Forwarded {
+pub struct ForwardedCommand {
     pub principal: Principal,
-    pub written: Written,
+    pub encoded: EncodedRequest,
 }
 
-impl Forwarded {
-    /// Decodes [`Speaker`] and the request's JSON.
-    pub fn read(body: &Bytes) -> Result<Self, Unreadable> {
-        let (Speaker { principal }, text) = postcard::take_from_bytes(body)?;
-        Ok(Self { principal, written: Written::read(body.slice_ref(text))? })
+impl ForwardedCommand {
+    /// Decodes [`ForwardHeader`] and the request's JSON.
+    pub fn read(body: &Bytes) -> Result<Self, ParseError> {
+        let (ForwardHeader { principal }, text) = postcard::take_from_bytes(body)?;
+        Ok(Self { principal, encoded: EncodedRequest::read(body.slice_ref(text))? })
     }
 }
 

@@ -18,7 +18,7 @@ async fn a_torn_write_is_cut_off_and_the_node_joins_again() {
     let token = lease(&client, "r1", "a").await.unwrap();
     group.stop(2).await;
     let path = newest_segment(&group, 2);
-    // The beginning of a record that never got written whole.
+    // Append an incomplete record.
     let head = fs::read(&path).unwrap()[..30].to_vec();
     OpenOptions::new().append(true).open(&path).unwrap().write_all(&head).unwrap();
     group.restart(2).await.unwrap();
@@ -40,7 +40,7 @@ async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
     fs::write(&path, &bytes).unwrap();
     let error = group.restart(3).await.unwrap_err().to_string();
     assert!(error.contains(&path.display().to_string()) && error.contains("at byte 0"), "{error}");
-    // The other two go on; and with an empty folder it comes back from them.
+    // The other two nodes keep serving. With an empty data directory, the node catches up from them.
     lease(&client, "r9", "scope-9").await.unwrap();
     fs::remove_dir_all(group.data(3)).unwrap();
     group.restart(3).await.unwrap();

@@ -1,6 +1,6 @@
-//! Nodes come and go; commands are answered once.
+//! Tests that each command is applied once while nodes fail and restart.
 
-use crate::group::{DEADLINE, Group, acquire, eventually, fast, lease, release, scope};
+use crate::group::{DEADLINE, Group, acquire, eventually, test_timers, lease, release, scope};
 use futures::FutureExt as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_coordinator::RaftTimers;
@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn any_node_takes_commands_and_every_node_answers_reads_with_them() {
+async fn writes_through_any_node_are_visible_on_all() {
     let group = Group::start().await;
     let mut last = None;
     for id in [1, 2, 3, 1, 2, 3] {
@@ -43,21 +43,21 @@ async fn a_dead_leader_is_replaced_and_a_retry_gets_the_first_answer() {
     release(&client, "r2", "a", tokens[&scope("a")]).await;
     let next = lease(&client, "r3", "a").await.unwrap();
     assert!(next > tokens[&scope("a")]);
-    // It comes back as a follower and answers with what it missed.
+    // The old leader returns as a follower and catches up.
     group.restart(dead).await.unwrap();
     let status = group.human(&[dead]).status().await.unwrap();
     assert_eq!(status.leases.iter().find(|l| l.scope == scope("a")).map(|l| l.token), Some(next));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_in_flight_while_leaders_die_are_done_once() {
+async fn commands_are_applied_once_across_failovers() {
     let mut group = Group::start().await;
     let client = group.human(&[1, 2, 3]);
     let work = tokio::spawn(async move {
         let mut tokens = Vec::new();
         for n in 0..30 {
             let token = lease(&client, &format!("take-{n}"), "a").await.unwrap();
-            // The same request again: the same answer, whoever leads by now.
+            // A retry gets the same answer, even from a new leader.
             assert_eq!(lease(&client, &format!("take-{n}"), "a").await.unwrap(), token);
             release(&client, &format!("give-{n}"), "a", token).await;
             tokens.push(token);
@@ -90,8 +90,8 @@ async fn without_a_quorum_reads_and_commands_fail_in_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_away_too_long_catches_up_by_a_snapshot() {
-    let mut group = Group::start_with(RaftTimers { snapshot_every: 20, entries_kept: 2, ..fast() }).await;
+async fn lagging_node_catches_up_from_a_snapshot() {
+    let mut group = Group::start_with(RaftTimers { snapshot_every: 20, entries_kept: 2, ..test_timers() }).await;
     let away = (1..=3).find(|id| *id != 1).unwrap();
     let client = group.human(&[1, 2, 3]);
     lease(&client, "before", "before").await.unwrap();
@@ -100,7 +100,7 @@ async fn a_node_that_was_away_too_long_catches_up_by_a_snapshot() {
         lease(&client, &format!("r{n}"), &format!("scope-{n}")).await.unwrap();
     }
     let leader = group.leader().await;
-    eventually("the leader has purged what the other would need", || async {
+    eventually("the leader has purged entries that the stopped node lacks", || async {
         group.nodes[&leader].raft().metrics().borrow_watched().purged.filter(|p| p.index > 30)
     })
     .await;
@@ -108,19 +108,19 @@ async fn a_node_that_was_away_too_long_catches_up_by_a_snapshot() {
     let status = group.human(&[away]).status().await.unwrap();
     assert_eq!(status.leases.len(), 61);
     assert!(group.nodes[&away].raft().metrics().borrow_watched().snapshot.is_some());
-    // And it starts again from what it was sent.
+    // The node can restart from the snapshot that it received.
     group.stop(away).await;
     group.restart(away).await.unwrap();
     assert_eq!(group.human(&[away]).status().await.unwrap().leases.len(), 61);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leaders_ticks_carry_the_runs_clock_and_expire_leases() {
+async fn ticks_advance_the_clock_and_expire_leases() {
     let group = Group::start().await;
     let client = group.human(&[1, 2, 3]);
     lease(&client, "r1", "a").await.unwrap();
     group.clock.fetch_add(61_000, Ordering::Relaxed);
-    eventually("the lease is gone without anybody asking", || async {
+    eventually("the lease expires without another command", || async {
         let status = client.status().await.unwrap();
         status.leases.is_empty().then_some(())
     })
@@ -129,7 +129,7 @@ async fn the_leaders_ticks_carry_the_runs_clock_and_expire_leases() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_raft_has_ended_says_so() {
+async fn reports_that_raft_has_stopped() {
     let group = Group::start().await;
     group.leader().await;
     group.nodes[&1].raft().shutdown().await.unwrap();

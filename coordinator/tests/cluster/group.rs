@@ -17,8 +17,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// Nodes 1 to this one found the group.
-pub const FOUNDERS: u64 = 3;
+/// The initial members have the ids from 1 to this number.
+pub const INITIAL_NODES: u64 = 3;
 pub const DEADLINE: Duration = Duration::from_secs(40);
 
 pub struct Group {
@@ -29,7 +29,7 @@ pub struct Group {
     pub clock: Arc<AtomicI64>,
 }
 
-pub fn everyone() -> Vec<Principal> {
+pub fn principals() -> Vec<Principal> {
     vec![
         Principal::Node(1),
         Principal::Node(2),
@@ -42,21 +42,21 @@ pub fn everyone() -> Vec<Principal> {
     ]
 }
 
-pub fn fast() -> RaftTimers {
+pub fn test_timers() -> RaftTimers {
     RaftTimers { heartbeat_ms: 100, election_min_ms: 600, election_max_ms: 1200, ..RaftTimers::default() }
 }
 
 impl Group {
     pub async fn start() -> Self {
-        Self::start_with(fast()).await
+        Self::start_with(test_timers()).await
     }
 
     pub async fn start_with(timers: RaftTimers) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        pki::init_demo(&dir.path().join("pki"), &everyone(), &[]).unwrap();
+        pki::init_demo(&dir.path().join("pki"), &principals(), &[]).unwrap();
         let mut listeners = BTreeMap::new();
         let mut addresses = BTreeMap::new();
-        for id in 1..=FOUNDERS {
+        for id in 1..=INITIAL_NODES {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.insert(id, listener.local_addr().unwrap().to_string());
             listeners.insert(id, listener);
@@ -67,7 +67,7 @@ impl Group {
             let node = serve_on(listener, group.config(id)).await.unwrap();
             group.nodes.insert(id, node);
         }
-        let everybody = group.human(&(1..=FOUNDERS).collect::<Vec<_>>());
+        let everybody = group.human(&(1..=INITIAL_NODES).collect::<Vec<_>>());
         eventually("every node answers the leader", || async {
             let members = everybody.members().await.ok()?.members;
             members.iter().all(|member| member.answered_ms_ago.is_some() && member.behind.is_some_and(|entries| entries < 5)).then_some(())
@@ -89,11 +89,11 @@ impl Group {
         NodeConfig {
             id,
             listen: self.addresses[&id].clone(),
-            // Founders are configured with each other; whoever came later is known by the membership alone.
+            // The initial members have each other's addresses configured. Those of later nodes come only from the membership.
             peers: self
                 .addresses
                 .iter()
-                .filter(|(peer, _)| **peer == id || id.max(**peer) <= FOUNDERS)
+                .filter(|(peer, _)| **peer == id || id.max(**peer) <= INITIAL_NODES)
                 .map(|(p, a)| (*p, a.clone()))
                 .collect(),
             data_dir: self.data(id),
@@ -115,7 +115,7 @@ impl Group {
         Ok(())
     }
 
-    /// Starts a node that no other knows yet, with a certificate of its own; it founds nothing.
+    /// Issues a certificate for a new node and starts it without adding it to the group.
     pub async fn start_new(&mut self, id: u64) {
         pki::issue(&self.pki(), &[Principal::Node(id)], &[]).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -131,7 +131,7 @@ impl Group {
 
     /// The leader that these nodes agree on.
     pub async fn leader_of(&self, nodes: &[u64]) -> u64 {
-        eventually("the nodes agree on a leader that runs", || async {
+        eventually("the nodes agree on a running leader", || async {
             let mut leaders = Vec::new();
             for id in nodes {
                 leaders.push(self.nodes[id].leader().await);
@@ -164,13 +164,13 @@ impl Group {
     }
 }
 
-/// A caller that speaks HTTP itself.
-pub fn raw(pki: &Path, principal: &Principal) -> reqwest::Client {
+/// Creates a plain HTTP client with the principal's certificate.
+pub fn http_client(pki: &Path, principal: &Principal) -> reqwest::Client {
     let tls = Identity::read(pki, principal).unwrap().client().unwrap();
     reqwest::Client::builder().use_preconfigured_tls(tls).no_proxy().build().unwrap()
 }
 
-/// Asks until there is an answer; fails after the deadline.
+/// Polls until the result is `Some`. Panics after [`DEADLINE`].
 pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut ask: impl FnMut() -> F) -> T {
     let asking = async {
         loop {
@@ -191,7 +191,7 @@ pub fn acquire(name: &str) -> Command {
     Command::AcquireLease { scopes: vec![scope(name)], ttl_ms: 60_000 }
 }
 
-/// Takes the lease and gives its token.
+/// Acquires a lease and returns its token.
 pub async fn lease(client: &CoordinatorClient, request: &str, name: &str) -> PortResult<FencingToken> {
     match client.submit(request.into(), acquire(name)).await? {
         Answer::Leased { tokens, .. } => Ok(tokens[&scope(name)]),
@@ -199,7 +199,6 @@ pub async fn lease(client: &CoordinatorClient, request: &str, name: &str) -> Por
     }
 }
 
-/// Gives the lease back.
 pub async fn release(client: &CoordinatorClient, request: &str, name: &str, token: FencingToken) {
     let command = Command::ReleaseLease { scope: scope(name), token };
     assert_eq!(client.submit(request.into(), command).await.unwrap(), Answer::Done);

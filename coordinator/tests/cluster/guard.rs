@@ -1,4 +1,4 @@
-//! Leases that are kept, and holders that stop in time.
+//! Tests that `LeaseGuard` renews its lease and reports a loss in time.
 
 use crate::group::{DEADLINE, Group, eventually, scope};
 use crate::proxy::Proxy;
@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// The coordinator's clock runs as the machine's does.
+/// Advances the coordinator's clock in real time.
 fn run_clock(group: &Group) {
     let (clock, begun, first) = (group.clock.clone(), Instant::now(), group.clock.load(Ordering::Relaxed));
     tokio::spawn(async move {
@@ -42,7 +42,7 @@ fn token(guard: &LeaseGuard) -> FencingToken {
     guard.tokens()[&scope("a")]
 }
 
-/// Asks for the scopes until they are free, and says when that was.
+/// Retries until it acquires the scopes. Returns the guard and the time of the grant.
 async fn contend(client: CoordinatorClient) -> (LeaseGuard, Instant) {
     let guard = eventually("the scopes are free", || async {
         match LeaseGuard::acquire(&client, options(60_000)).await {
@@ -56,7 +56,7 @@ async fn contend(client: CoordinatorClient) -> (LeaseGuard, Instant) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_guard_outlives_its_ttl_and_a_leader_and_gives_back_what_it_held() {
+async fn guard_renews_across_failover_and_releases_on_drop() {
     let mut group = Group::start().await;
     run_clock(&group);
     let client = group.human(&[1, 2, 3]);
@@ -79,31 +79,31 @@ async fn a_guard_outlives_its_ttl_and_a_leader_and_gives_back_what_it_held() {
     let held = client.status().await.unwrap();
     assert_eq!(held.leases.iter().filter(|l| l.token == guard.tokens()[&l.scope]).count(), 2);
     drop(guard);
-    eventually("a dropped guard gives its lease back", || async { client.status().await.unwrap().leases.is_empty().then_some(()) }).await;
+    eventually("a dropped guard releases its lease", || async { client.status().await.unwrap().leases.is_empty().then_some(()) }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_holder_that_is_cut_off_stops_before_the_coordinator_lets_go() {
+async fn partitioned_holder_stops_before_the_lease_expires() {
     let group = Group::start().await;
     run_clock(&group);
-    let mut ways = Vec::new();
+    let mut proxies = Vec::new();
     for address in group.addresses.values() {
-        ways.push(Proxy::to(address).await);
+        proxies.push(Proxy::to(address).await);
     }
-    let through = CoordinatorClient::connect(config(&group, ways.iter().map(|w| w.address.clone()).collect())).unwrap();
+    let through = CoordinatorClient::connect(config(&group, proxies.iter().map(|w| w.address.clone()).collect())).unwrap();
     let guard = LeaseGuard::acquire(&through, options(5_000)).await.unwrap();
     let work = guard.cancellation();
     let contender = tokio::spawn(contend(group.human(&[1, 2, 3])));
-    ways.iter().for_each(Proxy::hold_up);
-    let lost = tokio::time::timeout(DEADLINE, guard.lost()).await.expect("it notices by itself");
+    proxies.iter().for_each(Proxy::stall);
+    let lost = tokio::time::timeout(DEADLINE, guard.lost()).await.expect("the guard detects the loss");
     let stopped = Instant::now();
     assert_eq!(lost, Loss::Unconfirmed);
     assert!(!guard.is_held() && work.is_cancelled());
     let (next, granted) = contender.await.unwrap();
     assert!(stopped < granted, "the next holder had it {:?} before this one stopped", stopped - granted);
     assert!(token(&next) > token(&guard), "I2");
-    // What was on its way arrives now, and changes nothing.
-    ways.iter().for_each(Proxy::let_pass);
+    // The delayed requests arrive now and must have no effect.
+    proxies.iter().for_each(Proxy::unstall);
     guard.release().await.unwrap();
     let held = group.human(&[1, 2, 3]).status().await.unwrap();
     assert_eq!(held.leases.iter().map(|l| l.token).max(), next.tokens().values().max().copied());
@@ -111,13 +111,13 @@ async fn a_holder_that_is_cut_off_stops_before_the_coordinator_lets_go() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_holder_that_was_paused_knows_it_at_its_first_look() {
+async fn paused_holder_sees_the_loss_immediately() {
     let group = Group::start().await;
     run_clock(&group);
     let client_config = config(&group, group.addresses.values().cloned().collect());
     let (held, is_held) = tokio::sync::oneshot::channel();
     let (resume, paused) = mpsc::channel::<()>();
-    // A holder with threads of its own: while it waits below, nothing of it runs, renewals neither.
+    // The holder has its own single-threaded runtime, so blocking it below also stops its renewals.
     let holder = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
@@ -132,40 +132,40 @@ async fn a_holder_that_was_paused_knows_it_at_its_first_look() {
     assert!(held);
     let (next, _) = contend(group.human(&[1, 2, 3])).await;
     resume.send(()).unwrap();
-    assert!(!holder.join().unwrap(), "it still trusted a lease that another has");
+    assert!(!holder.join().unwrap(), "the holder still relied on a lease that had passed to another client");
     assert!(token(&next) > first, "I2");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_notice_reaches_the_holder_who_stops_before_it_is_over() {
+async fn preempted_holder_stops_within_the_notice_period() {
     let group = Group::start().await;
     run_clock(&group);
     let client = group.human(&[1, 2, 3]);
     let guard = LeaseGuard::queue(&client, options(10_000), LeasePriority::Savings).await.unwrap();
     assert_eq!(guard.preempt_at(), None);
-    let graver = tokio::spawn({
+    let preemptor = tokio::spawn({
         let client = client.clone();
         async move { LeaseGuard::queue(&client, options(60_000), LeasePriority::Containment).await.map(|g| (g, Instant::now())) }
     });
-    let notice = tokio::time::timeout(DEADLINE, guard.noticed()).await.expect("it is told").expect("by a notice");
+    let notice = tokio::time::timeout(DEADLINE, guard.noticed()).await.expect("no timeout").expect("the holder gets a notice");
     assert!(guard.is_held() && notice > Instant::now());
     let lost = tokio::time::timeout(DEADLINE, guard.lost()).await.expect("the notice ends");
     let stopped = Instant::now();
     assert_eq!(lost, Loss::Preempted);
-    let (next, granted) = graver.await.unwrap().unwrap();
+    let (next, granted) = preemptor.await.unwrap().unwrap();
     assert!(stopped < granted && token(&next) > token(&guard));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lease_that_was_taken_away_is_lost_at_the_next_renewal() {
+async fn revoked_lease_is_lost_at_the_next_renewal() {
     let group = Group::start().await;
     run_clock(&group);
     let client = group.human(&[1, 2, 3]);
     let guard = LeaseGuard::acquire(&client, options(6_000)).await.unwrap();
     let release = Command::ReleaseLease { scope: scope("b"), token: guard.tokens()[&scope("b")] };
     client.submit("behind its back".into(), release).await.unwrap();
-    let lost = tokio::time::timeout(DEADLINE, guard.lost()).await.expect("it is told");
+    let lost = tokio::time::timeout(DEADLINE, guard.lost()).await.expect("the guard detects the loss");
     assert!(matches!(lost, Loss::Refused(_)), "{lost:?}");
     let too_short = LeaseGuard::acquire(&client, options(1_000)).await;
-    assert!(matches!(too_short, Err(PortError::Refused { .. })), "nothing could be relied on");
+    assert!(matches!(too_short, Err(PortError::Refused { .. })), "the TTL is too short to rely on");
 }

@@ -1,4 +1,4 @@
-//! Clients that write without pause, and what they were promised.
+//! Clients that write continuously and record which leases were acknowledged.
 
 use crate::group::{Group, lease, release, scope};
 use picket_coordinator_client::CoordinatorClient;
@@ -11,12 +11,12 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// Every so many cycles a writer keeps what it took, so that there is something to lose.
+/// At this interval of cycles, a writer takes a lease that it never releases, so that data loss is detectable.
 const KEEP_EVERY: u64 = 20;
-/// Kept by one writer at most: a status shows a thousand.
+/// Maximum number of unreleased leases per writer. The status lists only 1,000 leases.
 const KEPT_MAX: usize = 100;
 
-/// Writers that take and release a lease of their own, again and again.
+/// Writers that each acquire and release their own lease in a loop.
 pub struct Load {
     stop: Arc<AtomicBool>,
     cycles: Arc<AtomicU64>,
@@ -26,7 +26,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Begins, with clients that know these nodes.
+    /// Starts the writers with `nodes` as their endpoints.
     pub fn start(group: &Group, nodes: &[u64], writers: usize) -> Self {
         let mut load = Self {
             stop: Arc::default(),
@@ -71,23 +71,23 @@ impl Load {
         load
     }
 
-    /// Cycles that were answered so far.
+    /// Returns the number of completed cycles.
     pub fn cycles(&self) -> u64 {
         self.cycles.load(Ordering::Relaxed)
     }
 
-    /// Longest time in which no writer at all was answered, since it was asked last.
+    /// Returns the longest time without a completed cycle since the previous call.
     pub fn take_longest_gap(&self) -> Duration {
         std::mem::take(&mut *self.longest_gap.lock().unwrap())
     }
 
-    /// Returns once so many more cycles were answered.
-    pub async fn goes_on_for(&self, more: u64) {
+    /// Waits until `more` further cycles have completed.
+    pub async fn wait_for_cycles(&self, more: u64) {
         let until = self.cycles() + more;
         crate::group::eventually("the writers are answered", || async { (self.cycles() >= until).then_some(()) }).await;
     }
 
-    /// Ends, and sees that everything that was promised is there.
+    /// Stops the writers and asserts that every unreleased lease still exists.
     pub async fn end(mut self, client: &CoordinatorClient) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         let mut promised = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! A node that is gone costs those that stay next to nothing.
+//! Tests that an unreachable node causes almost no load on the others.
 
 use crate::group::{Group, lease, scope};
 use picket_core::ports::Coordinator as _;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-/// Times that openraft failed to replicate, in all groups of this process: it logs each of them.
+/// Number of replication failures that openraft logged, over all groups in this process.
 static FAILED: AtomicU64 = AtomicU64::new(0);
 
 struct CountFailures;
@@ -30,14 +30,14 @@ impl Subscriber for CountFailures {
 
 /// How long the leader is watched.
 const WATCHED: Duration = Duration::from_secs(4);
-/// A second's attempts, with room for other tests that stop nodes meanwhile. Without a pause there are tens of thousands.
+/// Allows for other tests that stop nodes at the same time. Without back-off, there are tens of thousands of attempts per second.
 const ATTEMPTS_A_SECOND_MAX: u64 = 100;
 
 /// The longest pause is half a second; the rest is for a busy machine.
 const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_follower_is_tried_again_with_pauses_and_catches_up_when_it_returns() {
+async fn leader_backs_off_from_lost_follower_until_it_returns() {
     tracing::subscriber::set_global_default(CountFailures).unwrap();
     let mut group = Group::start().await;
     let leader = group.leader().await;

@@ -1,18 +1,18 @@
-//! The document says what the API does.
+//! Tests that the OpenAPI document matches the API.
 
-use crate::group::{Group, acquire, raw};
+use crate::group::{Group, acquire, http_client};
 use crate::watch::{propose, ready_to_act};
 use picket_coordinator::api::client_routes::document;
 use picket_core::coordination::{Command, Decision, Request};
 use picket_core::ids::Principal;
 use serde_json::{Value, json};
 
-/// Checks a value against the schema that the document has at this place.
+/// Validates a value against the schema at `pointer` in the document.
 fn assert_valid(document: &Value, pointer: &str, value: &Value) {
     let mut schema = document.pointer(pointer).unwrap_or_else(|| panic!("no {pointer} in the document")).clone();
     assert!(schema.as_object().is_some_and(|s| !s.is_empty()), "{pointer} allows anything");
     schema["components"] = document["components"].clone();
-    let validator = jsonschema::validator_for(&schema).unwrap_or_else(|e| panic!("{pointer} is no schema: {e}"));
+    let validator = jsonschema::validator_for(&schema).unwrap_or_else(|e| panic!("{pointer} is not a valid schema: {e}"));
     let wrong: Vec<String> = validator.iter_errors(value).map(|e| format!("{}: {e}", e.instance_path())).collect();
     assert!(wrong.is_empty(), "{pointer}: {wrong:#?} in {value:#}");
 }
@@ -22,9 +22,9 @@ fn answer_of(path: &str, method: &str, status: u16) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_path_of_the_document_is_served_and_a_node_serves_the_document() {
+async fn serves_the_document_and_all_its_paths() {
     let group = Group::start().await;
-    let http = raw(&group.pki(), &Principal::Human("test".into()));
+    let http = http_client(&group.pki(), &Principal::Human("test".into()));
     let base = format!("https://{}", group.addresses[&1]);
     let served: Value = http.get(format!("{base}/openapi.json")).send().await.unwrap().json().await.unwrap();
     assert_eq!(served, document());
@@ -43,14 +43,14 @@ async fn every_path_of_the_document_is_served_and_a_node_serves_the_document() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_node_answers_is_as_described() {
+async fn responses_match_their_schemas() {
     let group = Group::start().await;
     let now = ready_to_act(&group).await;
     let decision = propose(&group, now).await;
     let Decision::Permitted { permit } = &decision else { panic!("{decision:?}") };
     let document = document();
     let base = format!("https://{}", group.addresses[&1]);
-    let http = raw(&group.pki(), &Principal::Actuator("east".into()));
+    let http = http_client(&group.pki(), &Principal::Actuator("east".into()));
     let get = async |path: &str, query: &str, status: u16| {
         let answer = http.get(format!("{base}{}{query}", path.replace("{entry}", permit.body.entry.as_str()))).send().await.unwrap();
         assert_eq!(answer.status().as_u16(), status, "{path}{query}");
@@ -84,7 +84,7 @@ async fn what_a_node_answers_is_as_described() {
 }
 
 #[test]
-fn the_document_refuses_what_the_api_refuses() {
+fn schema_rejects_invalid_requests() {
     let document = document();
     let schema = json!({ "$ref": "#/components/schemas/Request", "components": document["components"] });
     let validator = jsonschema::validator_for(&schema).unwrap();

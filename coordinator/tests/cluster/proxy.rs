@@ -1,4 +1,4 @@
-//! A way to a node that can be held up, as a network holds things up: connections stay, and nothing passes.
+//! A TCP proxy that can stall traffic while its connections stay open.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -32,18 +32,18 @@ impl Proxy {
         Self { address, open, accepted }
     }
 
-    /// Connections that were made through it so far.
+    /// Returns the number of connections accepted so far.
     pub fn connections(&self) -> usize {
         self.accepted.load(Ordering::Relaxed)
     }
 
-    /// From now on nothing passes, in either direction.
-    pub fn hold_up(&self) {
+    /// Stalls traffic in both directions.
+    pub fn stall(&self) {
         self.open.send_replace(false);
     }
 
-    /// What was held up arrives, late.
-    pub fn let_pass(&self) {
+    /// Delivers the stalled data and forwards traffic again.
+    pub fn unstall(&self) {
         self.open.send_replace(true);
     }
 }

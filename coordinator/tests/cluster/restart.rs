@@ -17,7 +17,7 @@ async fn state_tokens_and_answers_survive_a_full_restart() {
         for id in 1..=3 {
             group.restart(id).await.unwrap();
         }
-        // Connections of the old life are gone; the client finds its way by itself.
+        // The client reconnects by itself after the restart.
         assert_eq!(client.submit("r1".into(), acquire("a")).await.unwrap(), first, "round {round}");
         let status = client.status().await.unwrap();
         assert_eq!(status.leases.iter().find(|l| l.scope == scope("b")).map(|l| l.token), Some(held));

@@ -1,9 +1,9 @@
-//! The group is lost, and begins anew from a backup.
+//! Tests of restoring a lost group from a backup.
 
 use crate::group::{Group, eventually, lease};
 use crate::load::Load;
 use crate::watch::{epoch, propose, ready_to_act};
-use picket_coordinator::backup::{self, Backup, BackupError, FoundError, NewGroup};
+use picket_coordinator::backup::{self, Backup, BackupError, RestoreGroupError, NewGroup};
 use picket_coordinator::{pki, serve};
 use picket_core::action::Digest;
 use picket_core::claim::ClaimRequest;
@@ -24,18 +24,18 @@ fn person() -> Principal {
     Principal::Human("test".into())
 }
 
-/// Takes a backup as the command does: checked, saved, and then told.
+/// Takes a backup as the CLI does: saves it, verifies it and reports it to the coordinator.
 async fn back_up(group: &Group, file: &Path) -> Backup {
     let client = group.human(&[1, 2, 3]);
     let bytes = client.backup().await.unwrap();
     backup::save(file, &bytes).unwrap();
     let backup = backup::read(file).unwrap();
-    let told = client.submit("backup".into(), Command::BackupTaken { revision: backup.head.revision }).await.unwrap();
-    assert_eq!(told, Answer::Done);
+    let reported = client.submit("backup".into(), Command::BackupTaken { revision: backup.head.revision }).await.unwrap();
+    assert_eq!(reported, Answer::Done);
     backup
 }
 
-fn order(group: &Group, id: u64) -> NewGroup {
+fn restore_options(group: &Group, id: u64) -> NewGroup {
     NewGroup {
         id,
         address: group.addresses[&id].clone(),
@@ -49,8 +49,8 @@ fn order(group: &Group, id: u64) -> NewGroup {
     }
 }
 
-/// A certificate and a place for a node that the lost group never had.
-async fn new_place(group: &mut Group, id: u64) {
+/// Creates a certificate and an address for a node that was not in the lost group.
+async fn provision_node(group: &mut Group, id: u64) {
     pki::issue(&group.pki(), &[Principal::Node(id)], &[]).unwrap();
     let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     group.addresses.insert(id, free.to_string());
@@ -75,7 +75,7 @@ fn claim_of(permit: &Permit, actuator_epoch: u64) -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_group_begins_anew_from_a_backup_that_was_taken_under_load() {
+async fn restores_from_a_backup_taken_under_load() {
     let mut group = Group::start().await;
     let client = group.human(&[1, 2, 3]);
     let file = group.data(0).with_extension("backup");
@@ -86,12 +86,12 @@ async fn a_lost_group_begins_anew_from_a_backup_that_was_taken_under_load() {
     let Decision::Permitted { permit: old_permit } = propose(&group, now).await else { panic!() };
 
     let load = Load::start(&group, &[1, 2, 3], 2);
-    load.goes_on_for(30).await;
+    load.wait_for_cycles(30).await;
     let backup = back_up(&group, &file).await;
     assert!(client.status().await.unwrap().backup_revision >= backup.head.revision);
-    load.goes_on_for(30).await;
+    load.wait_for_cycles(30).await;
     load.end(&client).await;
-    // Issued after the backup: nothing that is restored knows of it.
+    // This token is issued after the backup, so the restored state does not contain it.
     let last = lease(&client, "last", "last").await.unwrap();
     let old_key = pki::verifying_key(&group.pki()).unwrap();
     for id in 1..=3 {
@@ -99,17 +99,17 @@ async fn a_lost_group_begins_anew_from_a_backup_that_was_taken_under_load() {
     }
 
     for id in [4, 5, 6] {
-        new_place(&mut group, id).await;
+        provision_node(&mut group, id).await;
     }
-    let founded = backup::found(backup, &order(&group, 4)).unwrap();
-    assert_eq!((founded.restore_epoch, founded.is_permit_key_new), (1, true));
-    assert_eq!(founded.lost_nodes, [1, 2, 3]);
+    let restored = backup::restore(backup, &restore_options(&group, 4)).unwrap();
+    assert_eq!((restored.restore_epoch, restored.is_permit_key_new), (1, true));
+    assert_eq!(restored.lost_nodes, [1, 2, 3]);
     group.restart(4).await.unwrap();
     let client = group.human(&[4, 5, 6]);
     let status = eventually("the restored node leads alone", || async { client.status().await.ok() }).await;
     assert_eq!((status.restore_epoch, status.stop.set, status.stop.by.as_str()), (1, true, "human:test"));
     assert!(status.phases.values().all(|p| p.state.phase == Phase::Observe), "phases are not restored");
-    assert!(status.leases.iter().any(|l| l.holder == "human:test"), "what was promised is");
+    assert!(status.leases.iter().any(|l| l.holder == "human:test"), "leases are restored");
 
     // The others join as any new node does.
     for id in [5, 6] {
@@ -123,7 +123,7 @@ async fn a_lost_group_begins_anew_from_a_backup_that_was_taken_under_load() {
     assert_eq!(view.members.iter().filter(|m| m.role == MemberRole::Voter).count(), 3);
     assert_eq!(view.removed, [1, 2, 3]);
 
-    // An old permit is worth nothing: not by its signature, and not at a claim, whatever epoch is said.
+    // An old permit fails verification and cannot be claimed with either actuator epoch.
     assert!(old_permit.verify(&pki::verifying_key(&group.pki()).unwrap()).is_err() && old_permit.verify(&old_key).is_ok());
     let actuator = group.client(&Principal::Actuator("east".into()), &[4, 5, 6]);
     let new_actuator = epoch(&actuator, "new actuator").await;
@@ -133,7 +133,7 @@ async fn a_lost_group_begins_anew_from_a_backup_that_was_taken_under_load() {
         assert!(!rules(answer).is_empty());
     }
 
-    // STOP holds until fence, journal and time are there, and a person says so.
+    // STOP stays set until the fence is raised, the journal is uploaded, the waiting time has passed and an operator resumes.
     let stop_epoch = client.status().await.unwrap().stop.epoch;
     let resume = |request: &'static str| client.submit(request.into(), Command::Resume { stop_epoch });
     assert_eq!(rules(resume("too soon").await.unwrap()), [LimitRule::Restoring]);
@@ -147,7 +147,7 @@ async fn a_lost_group_begins_anew_from_a_backup_that_was_taken_under_load() {
     assert_eq!(actuator.submit("journal".into(), journal).await.unwrap(), Answer::Done);
     assert_eq!(rules(resume("no time").await.unwrap()), [LimitRule::Restoring]);
     group.clock.fetch_add(10 * 60_000, Ordering::Relaxed);
-    eventually("the clock of the lost life's acts has run out", || async {
+    eventually("the waiting time after the restore has passed", || async {
         let status = client.status().await.unwrap();
         status.restore.filter(|r| status.now >= r.ready_at)
     })
@@ -155,12 +155,12 @@ async fn a_lost_group_begins_anew_from_a_backup_that_was_taken_under_load() {
     assert_eq!(resume("released").await.unwrap(), Answer::Done);
     assert!(!client.status().await.unwrap().stop.set);
 
-    // Every token is above every one that was ever issued.
+    // New tokens are higher than all tokens from before the restore.
     for n in 0..3 {
         let token = lease(&client, &format!("new-{n}"), &format!("new-{n}")).await.unwrap();
         assert!(token > last && token >= FencingToken::new(1, 0), "{token} after {last} (I2)");
     }
-    // It is a group like any other: it survives a node, and a restart.
+    // The restored group survives the loss and restart of a node.
     group.stop(4).await;
     lease(&client, "without 4", "without 4").await.unwrap();
     group.restart(4).await.unwrap();
@@ -168,7 +168,7 @@ async fn a_lost_group_begins_anew_from_a_backup_that_was_taken_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_journal_that_is_lost_is_waived_by_a_person() {
+async fn only_humans_can_waive_a_lost_journal() {
     let mut group = Group::start().await;
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
     epoch(&actuator, "actuator").await;
@@ -177,12 +177,12 @@ async fn a_journal_that_is_lost_is_waived_by_a_person() {
     for id in 1..=3 {
         group.stop(id).await;
     }
-    new_place(&mut group, 4).await;
-    backup::found(backup, &order(&group, 4)).unwrap();
+    provision_node(&mut group, 4).await;
+    backup::restore(backup, &restore_options(&group, 4)).unwrap();
     group.restart(4).await.unwrap();
     let client = group.human(&[4]);
     let missing = || async { client.status().await.ok().and_then(|s| s.restore).map(|r| r.journals_missing) };
-    assert_eq!(eventually("the restore says what it waits for", missing).await, ["east".into()]);
+    assert_eq!(eventually("the status lists the missing journals", missing).await, ["east".into()]);
     let waive = Command::WaiveJournal { cluster: "east".into(), why: "its disk burnt".into() };
     let theirs = group.client(&Principal::Agent(AgentKind::Sre), &[4]);
     assert_eq!(rules(theirs.submit("sly".into(), waive.clone()).await.unwrap()), [LimitRule::NotAllowed]);
@@ -191,12 +191,12 @@ async fn a_journal_that_is_lost_is_waived_by_a_person() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_does_not_fit_is_refused_and_leaves_nothing_behind() {
+async fn rejects_invalid_restore_without_leaving_files() {
     let mut group = Group::start().await;
     lease(&group.human(&[1, 2, 3]), "r", "a").await.unwrap();
-    for stranger in [Principal::Agent(AgentKind::Sre), Principal::Observer("east".into()), Principal::Node(1)] {
-        let answer = group.client(&stranger, &[1, 2, 3]).backup().await;
-        assert!(matches!(answer, Err(PortError::Refused { .. })), "{stranger}: {answer:?}");
+    for outsider in [Principal::Agent(AgentKind::Sre), Principal::Observer("east".into()), Principal::Node(1)] {
+        let answer = group.client(&outsider, &[1, 2, 3]).backup().await;
+        assert!(matches!(answer, Err(PortError::Refused { .. })), "{outsider}: {answer:?}");
     }
     let file = group.data(0).with_extension("backup");
     let backup = back_up(&group, &file).await;
@@ -211,15 +211,15 @@ async fn what_does_not_fit_is_refused_and_leaves_nothing_behind() {
     let error = backup::read(&damaged).unwrap_err();
     assert!(matches!(&error, BackupError::Damaged { path, .. } if *path == damaged), "{error}");
 
-    new_place(&mut group, 4).await;
-    let refused = |order: &NewGroup| match backup::found(backup.clone(), order) {
-        Err(FoundError::Order(why)) => why,
+    provision_node(&mut group, 4).await;
+    let refused = |order: &NewGroup| match backup::restore(backup.clone(), order) {
+        Err(RestoreGroupError::InvalidOptions(why)) => why,
         other => panic!("{other:?}"),
     };
     // A node of the lost group may come back with its old log.
-    let before = order(&group, 4);
+    let before = restore_options(&group, 4);
     assert!(refused(&NewGroup { id: 2, ..before.clone() }).contains("never used"));
-    // Another CA is another trust, unless somebody says that it is meant.
+    // Restoring under another CA needs explicit confirmation.
     let other = group.data(0).with_extension("pki");
     pki::init_demo(&other, &[Principal::Node(1), person()], &[]).unwrap();
     let elsewhere = NewGroup { id: 1, pki_dir: other.clone(), ..before.clone() };
@@ -228,19 +228,19 @@ async fn what_does_not_fit_is_refused_and_leaves_nothing_behind() {
     pki::init(&real, &[Principal::Node(1)], &[]).unwrap();
     let from = Some(backup.head.cluster_id.clone());
     assert!(refused(&NewGroup { pki_dir: real, from_cluster: from.clone(), ..elsewhere.clone() }).contains("for demonstrations"));
-    // A life's number must rise, and a person answers for it.
+    // The restore epoch must increase, and a human principal must order the restore.
     for wrong in [NewGroup { restore_epoch: Some(0), ..before.clone() }, NewGroup { by: Principal::Node(4), ..before.clone() }] {
-        assert!(matches!(backup::found(backup.clone(), &wrong), Err(FoundError::Restore(_))), "{wrong:?}");
+        assert!(matches!(backup::restore(backup.clone(), &wrong), Err(RestoreGroupError::Restore(_))), "{wrong:?}");
     }
     assert!(!group.data(4).exists());
     // A node's data is never overwritten.
     assert!(refused(&NewGroup { data_dir: group.data(3), ..before.clone() }).contains("not empty"));
-    // With the backup's cluster named, and under another CA, even an old id is new.
-    let founded = backup::found(backup.clone(), &NewGroup { from_cluster: from, data_dir: group.data(7), ..elsewhere }).unwrap();
-    assert!(!founded.is_permit_key_new, "its permit key was another all along");
-    // An empty folder that is there already is one.
+    // Under another CA, an old node id can be reused once the backup's cluster is named.
+    let restored = backup::restore(backup.clone(), &NewGroup { from_cluster: from, data_dir: group.data(7), ..elsewhere }).unwrap();
+    assert!(!restored.is_permit_key_new, "the other CA already has a different permit key");
+    // An existing empty directory is accepted.
     std::fs::create_dir(group.data(4)).unwrap();
-    backup::found(backup.clone(), &before).unwrap();
+    backup::restore(backup.clone(), &before).unwrap();
     assert!(refused(&before).contains("not empty"));
     let node = serve(group.config(4)).await.unwrap();
     group.nodes.insert(4, node);

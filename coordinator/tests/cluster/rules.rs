@@ -1,4 +1,4 @@
-//! The user's rules, on real nodes: set by a person, asked by the leader, whoever the proposal reached.
+//! Tests that the leader evaluates the user's rules, regardless of which node received the proposal.
 
 use crate::group::Group;
 use crate::watch::{propose_on, ready_to_act};
@@ -17,7 +17,7 @@ async fn set(group: &Group, rules: &str) -> Result<Answer, PortError> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leader_holds_every_proposal_against_the_rules_in_force() {
+async fn leader_evaluates_every_proposal_against_the_rules() {
     let group = Group::start().await;
     let now = ready_to_act(&group).await;
     let misspelt = set(&group, "permit (principal, action, resource) when { resource.teir == 1 };").await;
@@ -28,7 +28,7 @@ async fn the_leader_holds_every_proposal_against_the_rules_in_force() {
         @id("not-s1") forbid (principal, action, resource) when { resource.name == "s1" };
     "#;
     assert_eq!(set(&group, only_s2).await.unwrap(), Answer::Done);
-    // Each call may reach any node: a follower passes it on, and the leader asks.
+    // A call may reach any node. A follower forwards it, and the leader evaluates the rules.
     let Decision::Denied { violations } = propose_on(&group, now, 1).await else { panic!("s1 is forbidden") };
     assert_eq!(violations[0].rule, LimitRule::UserPolicy);
     assert!(violations[0].reason.contains("not-s1"), "{violations:?}");
@@ -36,9 +36,9 @@ async fn the_leader_holds_every_proposal_against_the_rules_in_force() {
 
     let ledger = group.human(&[1, 2, 3]).entries(10).await.unwrap();
     let asked = ledger.iter().find_map(|entry| entry.asked.as_ref().filter(|asked| asked.service.name == "s2")).unwrap();
-    assert_eq!((asked.agent, asked.tier, asked.ready), (AgentKind::Sre, 2, 4), "what was asked stands in the ledger");
+    assert_eq!((asked.agent, asked.tier, asked.ready), (AgentKind::Sre, 2, 4), "the ledger records the input of the rules");
 
-    // The rules' word is the leader's to put down, not an agent's.
+    // Only the leader may record the result of the rules.
     let entry = ledger.into_iter().find(|entry| entry.asked.is_some()).unwrap();
     let ruled = picket_core::rules::Ruled { question: *entry.asked.unwrap(), policy_version: 1, answer: None };
     let forged = Command::ProposeRuled { proposal: Box::new(entry.proposal), ruled: Box::new(ruled) };

@@ -1,4 +1,4 @@
-//! All nodes of a group decide by the same rules, or not together.
+//! Tests that all nodes of a group use the same settings.
 
 use crate::group::{Group, lease};
 use picket_coordinator::serve;

@@ -30,7 +30,7 @@ pub async fn epoch(client: &CoordinatorClient, request: &str) -> u64 {
     }
 }
 
-/// Forty services of four pods, read now by a registered observer; the SRE agent may act.
+/// Posts fresh facts about forty services with four pods each, and makes the SRE agent autonomous.
 pub async fn ready_to_act(group: &Group) -> Timestamp {
     let observer = group.client(&Principal::Observer("east".into()), &[1, 2, 3]);
     let observer_epoch = epoch(&observer, "observer").await;
@@ -99,7 +99,7 @@ async fn all(client: &CoordinatorClient) -> Vec<LedgerChange> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_wakes_when_something_happens_and_misses_nothing_on_any_node() {
+async fn watch_wakes_on_change_and_has_no_gaps() {
     let group = Group::start().await;
     let now = ready_to_act(&group).await;
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
@@ -123,7 +123,7 @@ async fn a_watch_wakes_when_something_happens_and_misses_nothing_on_any_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_goes_on_across_leaders_without_a_gap_and_says_when_there_is_one() {
+async fn watch_survives_failover_and_reports_compaction() {
     let mut group = Group::start().await;
     let now = ready_to_act(&group).await;
     let watcher = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
@@ -146,7 +146,7 @@ async fn a_watch_goes_on_across_leaders_without_a_gap_and_says_when_there_is_one
     }
     assert_eq!(seen, (1..=all.len() as u64).collect::<Vec<_>>());
     assert_eq!(watch.revision(), all.len() as u64);
-    // Somebody who comes with a revision of another ledger is told, and goes on from here.
+    // A watcher with a revision of another ledger gets `Compacted` and continues from the current revision.
     let mut elsewhere = LedgerWatch::after(watcher, 1_000_000);
     assert_eq!(elsewhere.next().await.unwrap(), WatchEvent::Compacted { revision: all.len() as u64 });
     propose_on(&group, now, 30).await;
@@ -155,7 +155,7 @@ async fn a_watch_goes_on_across_leaders_without_a_gap_and_says_when_there_is_one
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_permit_reaches_its_actuator_signed_and_nobody_else() {
+async fn only_its_actuator_receives_a_signed_permit() {
     let group = Group::start().await;
     let now = ready_to_act(&group).await;
     let decision = propose(&group, now).await;
@@ -171,7 +171,7 @@ async fn a_permit_reaches_its_actuator_signed_and_nobody_else() {
         assert!(all(&client).await.iter().all(|c| c.permit.is_none()), "{other}");
         assert!(matches!(client.permit(entry).await, Err(PortError::Refused { .. })), "{other}");
     }
-    // It is claimed once, and a retry of the claim is answered the same.
+    // The permit can be claimed once. A retry of that claim gets the same answer.
     let actuator_epoch = epoch(&actuator, "actuator").await;
     let claim = ClaimRequest {
         entry: entry.clone(),

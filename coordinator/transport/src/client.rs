@@ -11,7 +11,7 @@ pub const ALPN: &[u8] = b"picket-client/1";
 pub const COMMAND_MAX_BYTES: usize = 1 << 20;
 
 /// Kinds of requests.
-pub mod ask {
+pub mod call_kind {
     /// A command: the request as JSON.
     pub const SUBMIT: u8 = 0;
     /// Checks that the node responds.
@@ -28,15 +28,15 @@ pub mod answer {
 }
 
 /// Builds the body of an answer. It starts with the leader's `host:port` if that is another node:
-/// its length in 1 byte (0 for none), then the text. `said` follows.
+/// its length in 1 byte (0 for none), then the text. `payload` follows.
 #[must_use]
-pub fn put_answer(leader: Option<&str>, said: &[u8]) -> Vec<u8> {
+pub fn put_answer(leader: Option<&str>, payload: &[u8]) -> Vec<u8> {
     // A name that is too long for DNS is invalid, so leave it out.
     let leader = leader.filter(|address| address.len() <= usize::from(u8::MAX)).unwrap_or_default();
-    let mut body = Vec::with_capacity(1 + leader.len() + said.len());
+    let mut body = Vec::with_capacity(1 + leader.len() + payload.len());
     body.push(leader.len() as u8);
     body.extend_from_slice(leader.as_bytes());
-    body.extend_from_slice(said);
+    body.extend_from_slice(payload);
     body
 }
 
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_reads_back_and_half_an_answer_is_none() {
+    fn answer_round_trips_and_truncated_answer_is_rejected() {
         for leader in [None, Some("node-2.example:7443")] {
             let body = Bytes::from(put_answer(leader, b"{}"));
             assert_eq!(read_answer(body.clone()), Some((leader.map(str::to_owned), Bytes::from_static(b"{}"))));
@@ -66,7 +66,7 @@ mod tests {
                 assert_eq!(read_answer(body.slice(..cut)), None, "cut at {cut}");
             }
         }
-        assert_eq!(read_answer(Bytes::from_static(&[1, 0xff])), None, "an address is text");
+        assert_eq!(read_answer(Bytes::from_static(&[1, 0xff])), None, "the address must be UTF-8");
         let long = "a".repeat(300);
         assert_eq!(read_answer(put_answer(Some(&long), b"x").into()), Some((None, Bytes::from_static(b"x"))));
     }

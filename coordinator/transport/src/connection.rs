@@ -1,6 +1,6 @@
 //! The calling side of a connection. Many calls share it, and each receives its own answer.
 
-use crate::frame::{self, Frame, FrameError, Incoming};
+use crate::frame::{self, Frame, FrameError, FrameReader};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -20,7 +20,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Why a call has no answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Lost {
+pub enum CallFailure {
     /// Nothing was sent.
     #[error("{0}")]
     NotSent(String),
@@ -36,7 +36,7 @@ struct Outbox {
     bytes: Vec<u8>,
     waiting: HashMap<u64, oneshot::Sender<Frame>>,
     calls: u64,
-    heard: Instant,
+    last_received: Instant,
     ended: Option<String>,
 }
 
@@ -48,7 +48,7 @@ pub struct Connection {
 }
 
 /// A call that was sent and waits for its answer.
-pub struct Sent {
+pub struct PendingCall {
     connection: Arc<Connection>,
     call: u64,
     answer: oneshot::Receiver<Frame>,
@@ -56,8 +56,8 @@ pub struct Sent {
 
 impl Connection {
     /// Starts a background task that drives the stream. Any greeting must already be done.
-    pub fn start(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, incoming: Incoming) -> Arc<Self> {
-        let outbox = Outbox { bytes: Vec::new(), waiting: HashMap::new(), calls: 0, heard: Instant::now(), ended: None };
+    pub fn start(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, incoming: FrameReader) -> Arc<Self> {
+        let outbox = Outbox { bytes: Vec::new(), waiting: HashMap::new(), calls: 0, last_received: Instant::now(), ended: None };
         let connection = Arc::new(Self { outbox: Mutex::new(outbox), wake: Notify::new() });
         let driven = connection.clone();
         tokio::spawn(async move {
@@ -82,22 +82,22 @@ impl Connection {
     /// # Errors
     /// Nothing was sent: the connection is closed, its queue is full, or the
     /// body cannot be written.
-    pub fn send<E: std::fmt::Display>(self: &Arc<Self>, kind: u8, write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Sent, Lost> {
+    pub fn send<E: std::fmt::Display>(self: &Arc<Self>, kind: u8, write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<PendingCall, CallFailure> {
         let (answered, answer) = oneshot::channel();
         let mut outbox = self.outbox();
         if let Some(why) = &outbox.ended {
-            return Err(Lost::NotSent(format!("the connection ended: {why}")));
+            return Err(CallFailure::NotSent(format!("the connection ended: {why}")));
         }
         if outbox.waiting.len() >= CALLS_MAX || outbox.bytes.len() >= OUTBOX_MAX_BYTES {
-            return Err(Lost::NotSent("too much waits to be sent or answered already".to_owned()));
+            return Err(CallFailure::NotSent("too many calls are queued or unanswered".to_owned()));
         }
         let call = outbox.calls;
-        frame::put(&mut outbox.bytes, call, kind, write).map_err(|e: FrameError| Lost::NotSent(e.to_string()))?;
+        frame::put(&mut outbox.bytes, call, kind, write).map_err(|e: FrameError| CallFailure::NotSent(e.to_string()))?;
         outbox.calls += 1;
         outbox.waiting.insert(call, answered);
         drop(outbox);
         self.wake.notify_one();
-        Ok(Sent { connection: self.clone(), call, answer })
+        Ok(PendingCall { connection: self.clone(), call, answer })
     }
 
     /// Closes the connection. All waiting calls fail with `why`.
@@ -110,7 +110,7 @@ impl Connection {
         self.wake.notify_one();
     }
 
-    async fn drive(&self, mut stream: impl AsyncRead + AsyncWrite + Unpin, mut incoming: Incoming) -> String {
+    async fn drive(&self, mut stream: impl AsyncRead + AsyncWrite + Unpin, mut incoming: FrameReader) -> String {
         let mut out = Vec::new();
         loop {
             {
@@ -128,7 +128,7 @@ impl Connection {
                 match tokio::time::timeout(WRITE_TIMEOUT, writing).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => return error.to_string(),
-                    Err(_) => return format!("the other end took nothing for {WRITE_TIMEOUT:?}"),
+                    Err(_) => return format!("a write timed out after {WRITE_TIMEOUT:?}"),
                 }
                 out.clear();
                 // Free the memory after a large message.
@@ -138,7 +138,7 @@ impl Connection {
             tokio::select! {
                 () = self.wake.notified() => {}
                 read = incoming.read(&mut stream) => match read {
-                    Ok(0) => return "the other end closed it".to_owned(),
+                    Ok(0) => return "the peer closed it".to_owned(),
                     Ok(_) => {
                         if let Err(why) = self.deliver(&mut incoming) {
                             return why.to_string();
@@ -150,9 +150,9 @@ impl Connection {
         }
     }
 
-    fn deliver(&self, incoming: &mut Incoming) -> Result<(), FrameError> {
+    fn deliver(&self, incoming: &mut FrameReader) -> Result<(), FrameError> {
         let mut outbox = self.outbox();
-        outbox.heard = Instant::now();
+        outbox.last_received = Instant::now();
         while let Some(frame) = incoming.frame()? {
             if let Some(waiting) = outbox.waiting.remove(&frame.call) {
                 // The caller may have given up.
@@ -166,26 +166,26 @@ impl Connection {
         let silent = {
             let mut outbox = self.outbox();
             outbox.waiting.remove(&call);
-            outbox.heard.elapsed()
+            outbox.last_received.elapsed()
         };
         if silent > SILENCE_MAX {
-            self.end(format!("nothing was heard for {silent:?}"));
+            self.end(format!("nothing was received for {silent:?}"));
         }
     }
 }
 
-impl Sent {
+impl PendingCall {
     /// Waits for the answer.
     ///
     /// # Errors
     /// Returns an error if the connection closes or `timeout` passes first.
-    pub async fn answer(self, timeout: Duration) -> Result<Frame, Lost> {
+    pub async fn answer(self, timeout: Duration) -> Result<Frame, CallFailure> {
         match tokio::time::timeout(timeout, self.answer).await {
             Ok(Ok(frame)) => Ok(frame),
-            Ok(Err(_)) => Err(Lost::Ended(self.connection.outbox().ended.clone().unwrap_or_default())),
+            Ok(Err(_)) => Err(CallFailure::Ended(self.connection.outbox().ended.clone().unwrap_or_default())),
             Err(_) => {
                 self.connection.give_up(self.call);
-                Err(Lost::Timeout(timeout))
+                Err(CallFailure::Timeout(timeout))
             }
         }
     }
@@ -203,7 +203,7 @@ mod tests {
 
     /// Answers only calls with even numbers, newest first.
     async fn answers_evens(mut stream: tokio::io::DuplexStream, calls: usize) {
-        let mut incoming = Incoming::new();
+        let mut incoming = FrameReader::new();
         let mut found = Vec::new();
         while found.len() < calls {
             incoming.read(&mut stream).await.unwrap();
@@ -223,9 +223,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_call_gets_its_own_answer_and_the_rest_hear_of_the_end() {
+    async fn matches_answers_to_calls_and_fails_the_rest_on_close() {
         let (near, far) = tokio::io::duplex(1024);
-        let connection = Connection::start(near, Incoming::new());
+        let connection = Connection::start(near, FrameReader::new());
         let sent: Vec<_> = (0..10).map(|n| connection.send(n, hello).unwrap()).collect();
         answers_evens(far, 10).await;
         for (n, sent) in sent.into_iter().enumerate() {
@@ -233,19 +233,19 @@ mod tests {
             if n % 2 == 0 {
                 assert_eq!(answer, Ok(Frame { call: n as u64, kind: n as u8 + 1, body: Bytes::from_static(b"hello") }));
             } else {
-                assert!(matches!(answer, Err(Lost::Ended(_))), "{answer:?}");
+                assert!(matches!(answer, Err(CallFailure::Ended(_))), "{answer:?}");
             }
         }
         assert!(!connection.is_open());
-        assert!(matches!(connection.send(1, hello), Err(Lost::NotSent(_))));
+        assert!(matches!(connection.send(1, hello), Err(CallFailure::NotSent(_))));
     }
 
     #[tokio::test]
-    async fn what_waits_is_bounded() {
+    async fn limits_pending_calls() {
         let (near, _far) = tokio::io::duplex(16);
-        let connection = Connection::start(near, Incoming::new());
+        let connection = Connection::start(near, FrameReader::new());
         let sent: Vec<_> = (0..CALLS_MAX).map(|_| connection.send(1, hello).unwrap()).collect();
-        assert!(matches!(connection.send(1, hello), Err(Lost::NotSent(_))));
+        assert!(matches!(connection.send(1, hello), Err(CallFailure::NotSent(_))));
         drop(sent);
     }
 }

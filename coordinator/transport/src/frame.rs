@@ -35,7 +35,7 @@ pub enum FrameError {
         max: usize,
     },
     /// The frame is shorter than its header.
-    #[error("a frame of {0} bytes is shorter than its head")]
+    #[error("a frame of {0} bytes is shorter than its header")]
     Short(usize),
     /// The body could not be written.
     #[error("{0}")]
@@ -69,12 +69,12 @@ pub fn put<E: std::fmt::Display>(
 
 /// Buffers received bytes and splits them into frames.
 #[derive(Debug)]
-pub struct Incoming {
+pub struct FrameReader {
     bytes: BytesMut,
     max_bytes: usize,
 }
 
-impl Incoming {
+impl FrameReader {
     /// For a connection before its greeting: accepts only short frames.
     #[must_use]
     pub fn new() -> Self {
@@ -88,7 +88,7 @@ impl Incoming {
     }
 
     /// Accepts long frames from now on.
-    pub const fn greeted(&mut self) {
+    pub const fn allow_large_frames(&mut self) {
         self.max_bytes = FRAME_MAX_BYTES;
     }
 
@@ -124,7 +124,7 @@ impl Incoming {
     }
 }
 
-impl Default for Incoming {
+impl Default for FrameReader {
     fn default() -> Self {
         Self::new()
     }
@@ -142,12 +142,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_come_out_as_they_went_in_however_they_are_cut() {
+    async fn reassembles_frames_split_at_any_offset() {
         let mut out = Vec::new();
         put(&mut out, 1, 7, body(b"")).unwrap();
         put(&mut out, u64::MAX, 8, body(b"some more")).unwrap();
         for cut in 0..=out.len() {
-            let mut incoming = Incoming::new();
+            let mut incoming = FrameReader::new();
             let mut found = Vec::new();
             for mut part in [&out[..cut], &out[cut..]] {
                 while !part.is_empty() {
@@ -164,11 +164,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn impossible_lengths_are_refused_before_anything_is_kept() {
+    async fn rejects_invalid_lengths_before_buffering() {
         for (len, greeted) in [(GREETING_MAX_BYTES + 1, false), (FRAME_MAX_BYTES + 1, true), (u32::MAX as usize, true), (3, true)] {
-            let mut incoming = Incoming::new();
+            let mut incoming = FrameReader::new();
             if greeted {
-                incoming.greeted();
+                incoming.allow_large_frames();
             }
             incoming.read(&mut &(len as u32).to_le_bytes()[..]).await.unwrap();
             assert!(incoming.frame().is_err(), "{len}");
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_cannot_be_written_leaves_nothing() {
+    fn failed_write_leaves_buffer_unchanged() {
         let mut out = b"before".to_vec();
         let failed = put(&mut out, 1, 1, |out: &mut Vec<u8>| {
             out.push(1);

@@ -1,6 +1,6 @@
 //! The answering side of a connection.
 
-use crate::frame::{self, Frame, Incoming};
+use crate::frame::{self, Frame, FrameReader};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use std::future::Future;
@@ -15,15 +15,14 @@ const CALLS_MAX: usize = 1024;
 /// Deadline for one write. A peer that does not read for this long is considered dead.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An answer.
-pub struct Answered {
+pub struct AnswerFrame {
     /// Defines how to interpret the body.
     pub kind: u8,
     pub body: Vec<u8>,
 }
 
 /// The future that computes the answer to a call.
-pub type Working = Pin<Box<dyn Future<Output = Answered> + Send>>;
+pub type AnswerFuture = Pin<Box<dyn Future<Output = AnswerFrame> + Send>>;
 
 /// Serves a connection until it ends. `begin` receives the calls in the order in which they
 /// were sent, and each returned future is polled once before the next call is read. With
@@ -34,9 +33,9 @@ pub type Working = Pin<Box<dyn Future<Output = Answered> + Send>>;
 /// Returns why the connection ended, unless the peer closed it normally.
 pub async fn run(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    mut incoming: Incoming,
+    mut incoming: FrameReader,
     idle_max: Option<Duration>,
-    mut begin: impl FnMut(Frame) -> Working,
+    mut begin: impl FnMut(Frame) -> AnswerFuture,
 ) -> Result<(), String> {
     let mut working = FuturesUnordered::new();
     let mut out = Vec::new();
@@ -47,7 +46,7 @@ pub async fn run(
             let mut work = begin(frame);
             // Poll without Tokio's cooperative budget. An exhausted budget could delay this
             // call behind a later one.
-            match tokio::task::unconstrained(Once(&mut work)).await {
+            match tokio::task::unconstrained(PollOnce(&mut work)).await {
                 Some(answered) => put(&mut out, call, answered)?,
                 None => working.push(work.map(move |answered| (call, answered))),
             }
@@ -60,7 +59,7 @@ pub async fn run(
                 stream.write_all(&out).await?;
                 stream.flush().await
             };
-            tokio::time::timeout(WRITE_TIMEOUT, writing).await.map_err(|_| "it takes no answers".to_owned())?.map_err(|e| e.to_string())?;
+            tokio::time::timeout(WRITE_TIMEOUT, writing).await.map_err(|_| "timed out writing answers to the peer".to_owned())?.map_err(|e| e.to_string())?;
             out.clear();
             out.shrink_to(1 << 20);
         }
@@ -74,8 +73,8 @@ pub async fn run(
     }
 }
 
-fn put(out: &mut Vec<u8>, call: u64, answered: Answered) -> Result<(), String> {
-    let Answered { kind, body } = answered;
+fn put(out: &mut Vec<u8>, call: u64, answered: AnswerFrame) -> Result<(), String> {
+    let AnswerFrame { kind, body } = answered;
     frame::put(out, call, kind, |out: &mut Vec<u8>| {
         out.extend_from_slice(&body);
         Ok::<_, String>(())
@@ -84,10 +83,10 @@ fn put(out: &mut Vec<u8>, call: u64, answered: Answered) -> Result<(), String> {
 }
 
 /// Polls a future once.
-struct Once<'a>(&'a mut Working);
+struct PollOnce<'a>(&'a mut AnswerFuture);
 
-impl Future for Once<'_> {
-    type Output = Option<Answered>;
+impl Future for PollOnce<'_> {
+    type Output = Option<AnswerFrame>;
 
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
         // A pending future is polled again by `working`, which registers a real waker.

@@ -23,7 +23,7 @@ pub struct Group {
     processes: BTreeMap<u64, Child>,
     namespaces: Option<Namespaces>,
     /// Processes that ended without being killed.
-    pub ended_alone: Vec<String>,
+    pub unexpected_exits: Vec<String>,
 }
 
 impl Group {
@@ -42,7 +42,7 @@ impl Group {
         let hosts: Vec<_> = (1..=NODES).map(namespaces::address).collect();
         pki::init_demo(&dir.path().join("pki"), &principals, &hosts).map_err(io::Error::other)?;
         let mut group =
-            Self { program: program.to_owned(), dir, addresses, processes: BTreeMap::new(), namespaces, ended_alone: Vec::new() };
+            Self { program: program.to_owned(), dir, addresses, processes: BTreeMap::new(), namespaces, unexpected_exits: Vec::new() };
         for id in group.ids() {
             group.start_node(id)?;
         }
@@ -83,7 +83,7 @@ impl Group {
     pub fn start_node(&mut self, id: u64) -> io::Result<()> {
         if let Some(child) = self.processes.get_mut(&id) {
             let Some(status) = child.try_wait()? else { return Ok(()) };
-            self.ended_alone.push(format!("node {id} ended by itself: {status}"));
+            self.unexpected_exits.push(format!("node {id} exited unexpectedly: {status}"));
         }
         let mut command = match &self.namespaces {
             Some(namespaces) => {
@@ -115,10 +115,10 @@ impl Group {
     ///
     /// # Errors
     /// Returns an error if waiting for the process fails.
-    pub fn kill_nine(&mut self, id: u64) -> io::Result<()> {
+    pub fn sigkill(&mut self, id: u64) -> io::Result<()> {
         let Some(mut child) = self.processes.remove(&id) else { return Ok(()) };
         if let Some(status) = child.try_wait()? {
-            self.ended_alone.push(format!("node {id} ended by itself: {status}"));
+            self.unexpected_exits.push(format!("node {id} exited unexpectedly: {status}"));
             return Ok(());
         }
         child.kill()?;
@@ -131,7 +131,7 @@ impl Group {
     }
 
     /// Resumes a node with SIGCONT.
-    pub fn go_on(&self, id: u64) {
+    pub fn resume(&self, id: u64) {
         self.signal(id, Signal::SIGCONT);
     }
 
@@ -139,16 +139,16 @@ impl Group {
     ///
     /// # Errors
     /// Returns the error of the `ip` command.
-    pub fn cut(&mut self, wires: &[(u64, u64)]) -> io::Result<()> {
-        self.namespaces.as_mut().map_or(Ok(()), |n| n.cut(wires))
+    pub fn cut(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
+        self.namespaces.as_mut().map_or(Ok(()), |n| n.cut(links))
     }
 
     /// Restores links.
     ///
     /// # Errors
     /// Returns the error of the `ip` command.
-    pub fn mend(&mut self, wires: &[(u64, u64)]) -> io::Result<()> {
-        self.namespaces.as_mut().map_or(Ok(()), |n| n.mend(wires))
+    pub fn heal_links(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
+        self.namespaces.as_mut().map_or(Ok(()), |n| n.heal_links(links))
     }
 
     /// Restores all links, resumes paused processes and restarts dead ones.
@@ -157,16 +157,16 @@ impl Group {
     /// Returns an error if a process cannot be started.
     pub fn heal(&mut self) -> io::Result<()> {
         if let Some(namespaces) = &mut self.namespaces {
-            namespaces.mend_all()?;
+            namespaces.heal_all_links()?;
         }
         for id in self.ids() {
-            self.go_on(id);
+            self.resume(id);
             self.start_node(id)?;
         }
         Ok(())
     }
 
-    /// Returns the end of the callers' links.
+    /// Returns the endpoint that represents the clients in a link.
     #[must_use]
     pub const fn outside() -> u64 {
         OUTSIDE
@@ -195,15 +195,15 @@ impl Group {
     pub fn panics(&self) -> Vec<String> {
         let of = |id: u64| {
             let text = fs::read_to_string(self.log_path(id)).unwrap_or_default();
-            let heard: Vec<_> = text.lines().filter(|line| line.contains("panicked at")).map(|line| format!("node {id}: {line}")).collect();
-            heard
+            let panics: Vec<_> = text.lines().filter(|line| line.contains("panicked at")).map(|line| format!("node {id}: {line}")).collect();
+            panics
         };
         self.ids().into_iter().flat_map(of).collect()
     }
 
     /// Returns the last lines of the nodes' logs.
     #[must_use]
-    pub fn said(&self) -> String {
+    pub fn log_tails(&self) -> String {
         let tail = |path: &Path| {
             let text = fs::read_to_string(path).unwrap_or_default();
             let lines: Vec<_> = text.lines().collect();

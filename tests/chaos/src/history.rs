@@ -2,7 +2,7 @@
 
 /// What a client requested for a scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum LockRequest {
     /// The lease, either at once or through the queue.
     Take,
     /// A renewal of the lease with this token.
@@ -15,7 +15,7 @@ pub enum Asked {
 
 /// The answer. A lease is identified by its token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum LockResponse {
     /// The lease was granted or renewed.
     Leased(u64),
     Done,
@@ -32,8 +32,8 @@ pub enum Heard {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
     pub client: u32,
-    pub asked: Asked,
-    pub heard: Heard,
+    pub asked: LockRequest,
+    pub response: LockResponse,
     /// When the request was first sent.
     pub began_us: u64,
     /// When the answer arrived; `u64::MAX` if there was none.
@@ -46,6 +46,6 @@ impl Operation {
     /// Returns true if there was an answer.
     #[must_use]
     pub const fn is_known(&self) -> bool {
-        !matches!(self.heard, Heard::Unknown)
+        !matches!(self.response, LockResponse::Unknown)
     }
 }

@@ -14,7 +14,7 @@
 //!   was reached with fewer unanswered takes can do everything that the others can. (An unanswered
 //!   release affects only its own token, which is never granted again.)
 
-use crate::history::{Asked, Operation};
+use crate::history::{LockRequest, Operation};
 use crate::lock_model::Lock;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -26,7 +26,7 @@ pub const STEPS_MAX: u64 = 5_000_000;
 
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum SearchResult {
     /// There is a sequential order.
     Order {
         /// Number of calls that were tried.
@@ -56,7 +56,7 @@ struct Search<'a> {
     /// Sum of the marks of the placed calls.
     set: u64,
     /// Number of placed takes without an answer.
-    silent_takes: usize,
+    unanswered_takes: usize,
 }
 
 /// A step of the search that can be reverted.
@@ -68,8 +68,8 @@ struct Choice {
 }
 
 /// Returns true for a take without an answer.
-fn is_silent_take(operation: &Operation) -> bool {
-    operation.asked == Asked::Take && !operation.is_known()
+fn is_unanswered_take(operation: &Operation) -> bool {
+    operation.asked == LockRequest::Take && !operation.is_known()
 }
 
 impl Search<'_> {
@@ -94,10 +94,10 @@ impl Search<'_> {
         if let Some(at_once) = found.iter().find(|index| changes_nothing(&self.operations[**index])) {
             return vec![*at_once];
         }
-        let mut silent_takes = 0;
+        let mut unanswered_takes = 0;
         found.retain(|index| {
-            silent_takes += usize::from(is_silent_take(&self.operations[*index]));
-            !is_silent_take(&self.operations[*index]) || silent_takes == 1
+            unanswered_takes += usize::from(is_unanswered_take(&self.operations[*index]));
+            !is_unanswered_take(&self.operations[*index]) || unanswered_takes == 1
         });
         // The last element is tried first.
         found.sort_by_key(|index| {
@@ -110,16 +110,16 @@ impl Search<'_> {
     fn place(&mut self, index: usize) {
         self.placed[index] = true;
         self.set = self.set.wrapping_add(self.marks[index]);
-        self.silent_takes += usize::from(is_silent_take(&self.operations[index]));
+        self.unanswered_takes += usize::from(is_unanswered_take(&self.operations[index]));
         while self.placed.get(self.first) == Some(&true) {
             self.first += 1;
         }
     }
 
-    fn take_back(&mut self, choice: &Choice) {
+    fn backtrack(&mut self, choice: &Choice) {
         self.placed[choice.operation] = false;
         self.set = self.set.wrapping_sub(self.marks[choice.operation]);
-        self.silent_takes -= usize::from(is_silent_take(&self.operations[choice.operation]));
+        self.unanswered_takes -= usize::from(is_unanswered_take(&self.operations[choice.operation]));
         self.first = choice.first;
     }
 
@@ -132,7 +132,7 @@ impl Search<'_> {
 
 /// Searches for a sequential order of the calls on one scope.
 #[must_use]
-pub fn search(mut operations: Vec<Operation>) -> Found {
+pub fn search(mut operations: Vec<Operation>) -> SearchResult {
     operations.sort_by_key(|o| (o.began_us, o.ended_us));
     let mut rng = ChaCha8Rng::seed_from_u64(0);
     let mut search = Search {
@@ -141,7 +141,7 @@ pub fn search(mut operations: Vec<Operation>) -> Found {
         placed: vec![false; operations.len()],
         first: 0,
         set: 0,
-        silent_takes: 0,
+        unanswered_takes: 0,
     };
     let mut known_left = operations.iter().filter(|o| o.is_known()).count();
     let mut lock = Lock::default();
@@ -152,31 +152,31 @@ pub fn search(mut operations: Vec<Operation>) -> Found {
     let mut steps = 0;
     loop {
         if known_left == 0 {
-            return Found::Order { steps };
+            return SearchResult::Order { steps };
         }
         let Some(next) = left.pop() else {
             let Some(choice) = taken.pop() else {
                 let stuck = best.2.iter().map(|index| operations[*index]).collect();
-                return Found::None { placed: best.0, lock: best.1, stuck };
+                return SearchResult::None { placed: best.0, lock: best.1, stuck };
             };
-            search.take_back(&choice);
+            search.backtrack(&choice);
             known_left += usize::from(operations[choice.operation].is_known());
             (lock, left) = (choice.before, choice.left);
             continue;
         };
         steps += 1;
         if steps > STEPS_MAX {
-            return Found::GaveUp;
+            return SearchResult::GaveUp;
         }
         let Some(after) = lock.after(&operations[next]) else { continue };
         let first = search.first;
         search.place(next);
         let choice = Choice { operation: next, before: lock, first, left: std::mem::take(&mut left) };
         let fewest = tried.entry(search.digest(&after)).or_insert(usize::MAX);
-        let was_tried = *fewest <= search.silent_takes;
-        *fewest = (*fewest).min(search.silent_takes);
+        let was_tried = *fewest <= search.unanswered_takes;
+        *fewest = (*fewest).min(search.unanswered_takes);
         if was_tried {
-            search.take_back(&choice);
+            search.backtrack(&choice);
             left = choice.left;
             continue;
         }

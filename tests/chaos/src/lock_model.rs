@@ -1,7 +1,7 @@
 //! The sequential model of a scope: a lock whose tokens only rise, with a lease that may expire,
 //! but not before its time.
 
-use crate::history::{Asked, Heard, Operation};
+use crate::history::{LockRequest, LockResponse, Operation};
 
 /// The holder of the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -49,28 +49,28 @@ impl Lock {
             return None;
         }
         let until_us = operation.holds_until_us;
-        match (operation.asked, operation.heard) {
-            (Asked::Take, Heard::Leased(token)) => {
+        match (operation.asked, operation.response) {
+            (LockRequest::Take, LockResponse::Leased(token)) => {
                 let holder = Some(Holder { token: Some(token), until_us });
                 (self.has_ended(operation) && token > self.last).then_some(Self { last: token, holder, ..self.freed_by_time() })
             }
-            (Asked::Take, Heard::Refused) => self.holder.is_some().then_some(self),
+            (LockRequest::Take, LockResponse::Refused) => self.holder.is_some().then_some(self),
             // The client never learned about this lease, so it does not rely on it, and the lease
             // may end at any time. Therefore all such takes are equivalent.
-            (Asked::Take, Heard::Unknown) => {
+            (LockRequest::Take, LockResponse::Unknown) => {
                 self.has_ended(operation).then_some(Self { holder: Some(Holder { token: None, until_us: 0 }), ..self.freed_by_time() })
             }
-            (Asked::Renew(token), Heard::Leased(same)) => {
+            (LockRequest::Renew(token), LockResponse::Leased(same)) => {
                 let holder = self.holder.map(|h| Holder { until_us: h.until_us.max(until_us), ..h });
                 (same == token && self.is_held_with(token)).then_some(Self { holder, ..self })
             }
-            (Asked::Release(token), Heard::Done | Heard::Unknown) => self.is_held_with(token).then_some(self.freed()),
-            (Asked::Renew(token) | Asked::Release(token), Heard::Refused) => match self.is_held_with(token) {
+            (LockRequest::Release(token), LockResponse::Done | LockResponse::Unknown) => self.is_held_with(token).then_some(self.freed()),
+            (LockRequest::Renew(token) | LockRequest::Release(token), LockResponse::Refused) => match self.is_held_with(token) {
                 false => Some(self),
                 true => self.has_ended(operation).then_some(self.freed_by_time()),
             },
-            (Asked::Look, Heard::Seen(None)) => self.has_ended(operation).then_some(self.freed_by_time()),
-            (Asked::Look, Heard::Seen(Some(token))) => match self.holder {
+            (LockRequest::Look, LockResponse::Seen(None)) => self.has_ended(operation).then_some(self.freed_by_time()),
+            (LockRequest::Look, LockResponse::Seen(Some(token))) => match self.holder {
                 Some(Holder { token: None, until_us }) if token > self.last => {
                     Some(Self { last: token, holder: Some(Holder { token: Some(token), until_us }), ..self })
                 }
@@ -78,7 +78,7 @@ impl Lock {
             },
             // A renewal that may have been applied only extends the lease. Leaving it
             // out contradicts nothing.
-            (Asked::Renew(_), Heard::Unknown) => None,
+            (LockRequest::Renew(_), LockResponse::Unknown) => None,
             _ => None,
         }
     }

@@ -10,7 +10,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::process::ExitCode;
 
-/// The coordinator as real processes, under kill -9, SIGSTOP and partitions.
+/// Tests real coordinator processes under SIGKILL, SIGSTOP and network partitions.
 #[derive(Parser)]
 struct Arguments {
     #[command(subcommand)]
@@ -19,9 +19,9 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Torments a group and checks every promise; fails when one is broken.
+    /// Injects faults into a group of nodes. Fails if a guarantee is violated.
     Run(RunOptions),
-    /// One node of it.
+    /// Runs one node of the group.
     Node(NodeOptions),
 }
 

@@ -11,19 +11,19 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-/// The place of the callers.
+/// The endpoint number of the clients.
 pub const OUTSIDE: u64 = 254;
 /// An unused hardware address.
-const NOWHERE: &str = "02:00:00:00:00:fe";
+const UNUSED_MAC: &str = "02:00:00:00:00:fe";
 
-const NAMES: &str = "/run/netns";
-/// Prefix of the namespaces' names, followed by the process id of the run and the place.
+const NETNS_DIR: &str = "/run/netns";
+/// Prefix of the namespaces' names, followed by the process id of the run and the endpoint.
 const PREFIX: &str = "picket-chaos-";
 
 /// Returns the address of a node or of the callers.
 #[must_use]
-pub fn address(place: u64) -> String {
-    format!("10.77.0.{place}")
+pub fn address(endpoint: u64) -> String {
+    format!("10.77.0.{endpoint}")
 }
 
 fn ip(args: &[&str]) -> io::Result<String> {
@@ -36,8 +36,8 @@ fn ip(args: &[&str]) -> io::Result<String> {
 }
 
 /// Removes the namespaces of runs that were killed before they could do so.
-fn remove_forgotten() {
-    for entry in fs::read_dir(NAMES).into_iter().flatten().filter_map(Result::ok) {
+fn remove_orphans() {
+    for entry in fs::read_dir(NETNS_DIR).into_iter().flatten().filter_map(Result::ok) {
         let name = entry.file_name().to_string_lossy().into_owned();
         let run = name.strip_prefix(PREFIX).and_then(|rest| rest.split('-').next());
         if run.is_some_and(|run| !Path::new("/proc").join(run).exists()) {
@@ -61,7 +61,7 @@ impl Namespaces {
     /// Returns the error of the `ip` command, for example without root or without
     /// support for namespaces.
     pub fn make(nodes: u64) -> io::Result<Self> {
-        remove_forgotten();
+        remove_orphans();
         let made = Self { run: std::process::id(), nodes, cut: BTreeSet::new() };
         let outside = made.name(OUTSIDE);
         ip(&["netns", "add", &outside])?;
@@ -70,11 +70,11 @@ impl Namespaces {
         ip(&["-n", &outside, "addr", "add", &format!("{}/24", address(OUTSIDE)), "dev", "hub"])?;
         ip(&["-n", &outside, "link", "set", "hub", "up"])?;
         for node in 1..=nodes {
-            let (name, wire) = (made.name(node), format!("wire{node}"));
+            let (name, link) = (made.name(node), format!("wire{node}"));
             ip(&["netns", "add", &name])?;
             ip(&["-n", &name, "link", "set", "lo", "up"])?;
-            ip(&["-n", &outside, "link", "add", &wire, "type", "veth", "peer", "name", "eth0", "netns", &name])?;
-            ip(&["-n", &outside, "link", "set", &wire, "master", "hub", "up"])?;
+            ip(&["-n", &outside, "link", "add", &link, "type", "veth", "peer", "name", "eth0", "netns", &name])?;
+            ip(&["-n", &outside, "link", "set", &link, "master", "hub", "up"])?;
             ip(&["-n", &name, "addr", "add", &format!("{}/24", address(node)), "dev", "eth0"])?;
             ip(&["-n", &name, "link", "set", "eth0", "up"])?;
         }
@@ -83,8 +83,8 @@ impl Namespaces {
 
     /// Returns the name of the namespace of a node or of the callers.
     #[must_use]
-    pub fn name(&self, place: u64) -> String {
-        format!("{PREFIX}{}-{place}", self.run)
+    pub fn name(&self, endpoint: u64) -> String {
+        format!("{PREFIX}{}-{endpoint}", self.run)
     }
 
     /// Moves this process into the callers' namespace. Call it while the
@@ -93,22 +93,22 @@ impl Namespaces {
     /// # Errors
     /// Returns the operating system's error.
     pub fn enter(&self) -> io::Result<()> {
-        let namespace = File::open(Path::new(NAMES).join(self.name(OUTSIDE)))?;
+        let namespace = File::open(Path::new(NETNS_DIR).join(self.name(OUTSIDE)))?;
         setns(namespace, CloneFlags::CLONE_NEWNET).map_err(io::Error::from)
     }
 
-    fn device(place: u64) -> &'static str {
-        if place == OUTSIDE { "hub" } else { "eth0" }
+    fn device(endpoint: u64) -> &'static str {
+        if endpoint == OUTSIDE { "hub" } else { "eth0" }
     }
 
     /// Blocks these links, given as (from, to).
     ///
     /// # Errors
     /// Returns the error of the `ip` command.
-    pub fn cut(&mut self, wires: &[(u64, u64)]) -> io::Result<()> {
-        for (from, to) in wires {
+    pub fn cut(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
+        for (from, to) in links {
             let (name, to_address) = (self.name(*from), address(*to));
-            ip(&["-n", &name, "neigh", "replace", &to_address, "lladdr", NOWHERE, "dev", Self::device(*from), "nud", "permanent"])?;
+            ip(&["-n", &name, "neigh", "replace", &to_address, "lladdr", UNUSED_MAC, "dev", Self::device(*from), "nud", "permanent"])?;
             self.cut.insert((*from, *to));
         }
         Ok(())
@@ -118,11 +118,11 @@ impl Namespaces {
     ///
     /// # Errors
     /// Returns the error of the `ip` command.
-    pub fn mend(&mut self, wires: &[(u64, u64)]) -> io::Result<()> {
-        for wire in wires.iter().filter(|wire| self.cut.contains(wire)).copied().collect::<Vec<_>>() {
-            let (from, to) = wire;
+    pub fn heal_links(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
+        for link in links.iter().filter(|link| self.cut.contains(link)).copied().collect::<Vec<_>>() {
+            let (from, to) = link;
             ip(&["-n", &self.name(from), "neigh", "del", &address(to), "dev", Self::device(from)])?;
-            self.cut.remove(&wire);
+            self.cut.remove(&link);
         }
         Ok(())
     }
@@ -131,17 +131,17 @@ impl Namespaces {
     ///
     /// # Errors
     /// Returns the error of the `ip` command.
-    pub fn mend_all(&mut self) -> io::Result<()> {
+    pub fn heal_all_links(&mut self) -> io::Result<()> {
         let cut: Vec<_> = self.cut.iter().copied().collect();
-        self.mend(&cut)
+        self.heal_links(&cut)
     }
 }
 
 impl Drop for Namespaces {
     fn drop(&mut self) {
-        for place in (1..=self.nodes).chain([OUTSIDE]) {
+        for endpoint in (1..=self.nodes).chain([OUTSIDE]) {
             // This fails if the namespace was never created.
-            let _ = ip(&["netns", "del", &self.name(place)]);
+            let _ = ip(&["netns", "del", &self.name(endpoint)]);
         }
     }
 }

@@ -8,22 +8,22 @@ use std::io::{self, Read as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What a node process is told.
+/// Options of a node process.
 #[derive(Clone, Debug, clap::Args)]
 pub struct NodeOptions {
-    /// Its id.
+    /// Id of this node.
     #[arg(long)]
     pub id: u64,
-    /// Where it listens.
+    /// Address to listen on.
     #[arg(long)]
     pub listen: String,
-    /// Where each node is, itself included.
+    /// Address of a node. Repeat it for every node, including this one.
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_parser = peer)]
     pub peers: Vec<(u64, String)>,
-    /// Its data.
+    /// Data directory.
     #[arg(long)]
     pub data: PathBuf,
-    /// Certificates.
+    /// Directory with the certificates.
     #[arg(long)]
     pub pki: PathBuf,
 }

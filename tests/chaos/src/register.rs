@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// An accepted write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Taken {
+pub struct AcceptedWrite {
     /// The token of the lease used.
     pub token: u64,
     pub client: u32,
@@ -30,7 +30,7 @@ pub struct Contents {
     /// The last written value.
     pub value: u64,
     /// All accepted writes, in order.
-    pub taken: Vec<Taken>,
+    pub taken: Vec<AcceptedWrite>,
     /// All refused accesses.
     pub refused: Vec<Refused>,
 }
@@ -65,14 +65,14 @@ impl Register {
     pub fn write(&self, client: u32, token: u64, value: u64, at_us: u64) -> bool {
         let written = self.fenced(client, token, at_us, |contents| {
             contents.value = value;
-            contents.taken.push(Taken { token, client, value });
+            contents.taken.push(AcceptedWrite { token, client, value });
         });
         written.is_some()
     }
 
     /// Returns a copy of the state and the history.
     #[must_use]
-    pub fn seen(&self) -> Contents {
+    pub fn snapshot(&self) -> Contents {
         self.contents().clone()
     }
 }

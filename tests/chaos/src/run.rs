@@ -7,7 +7,7 @@ use crate::nemesis;
 use crate::register::Register;
 use crate::schedule;
 use crate::verdict::{self, Verdict};
-use crate::writer::{Account, Field, Writer, scope};
+use crate::writer::{WriterRecord, SharedState, Writer, scope};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::Principal;
@@ -26,15 +26,15 @@ const CALL_MS: u64 = 3_000;
 /// After healing, every node must serve within this time. It allows for other load on the machine.
 const HEAL_DEADLINE_S: u64 = 45;
 /// Deadline of a call that must be answered.
-const PATIENT_MS: u64 = 40_000;
+const LONG_TIMEOUT_MS: u64 = 40_000;
 
-/// What is asked for.
+/// Options of a run.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct RunOptions {
-    /// Everything that is drawn is drawn from it; chosen afresh when missing. (What the machine does with it differs from run to run.)
+    /// Seed for all random choices; random by default. Timing still differs between runs with the same seed.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Faults are made for this long.
+    /// How long to inject faults.
     #[arg(long, default_value_t = 60)]
     pub seconds: u64,
 }
@@ -55,66 +55,66 @@ fn principal(writer: u32) -> Principal {
 /// Returns an error if processes, files or the network cannot be controlled. A violated guarantee
 /// is a finding, not an error.
 pub async fn run(seed: u64, seconds: u64, namespaces: Option<Namespaces>) -> io::Result<Verdict> {
-    let with_wires = namespaces.is_some();
+    let with_partitions = namespaces.is_some();
     let callers: Vec<_> = (0..WRITERS).map(principal).chain([operator()]).collect();
     let mut group = Group::start(&std::env::current_exe()?, &callers, namespaces)?;
     let ids = group.ids();
-    let schedule = schedule::draw(seed, seconds, &ids, with_wires);
+    let schedule = schedule::draw(seed, seconds, &ids, with_partitions);
     println!("seed {seed}: {} faults", schedule.len());
-    schedule.iter().for_each(|trouble| println!("{trouble}"));
-    let result = play(&mut group, seed, seconds, &schedule).await;
+    schedule.iter().for_each(|scheduled| println!("{scheduled}"));
+    let result = run_schedule(&mut group, seed, seconds, &schedule).await;
     match &result {
         Ok(verdict) if verdict.findings.is_empty() => {}
-        _ => println!("{}", group.said()),
+        _ => println!("{}", group.log_tails()),
     }
     result
 }
 
-async fn play(group: &mut Group, seed: u64, seconds: u64, schedule: &[schedule::Trouble]) -> io::Result<Verdict> {
+async fn run_schedule(group: &mut Group, seed: u64, seconds: u64, schedule: &[schedule::ScheduledFault]) -> io::Result<Verdict> {
     let ids = group.ids();
     wait_until_serving(group).await?;
-    let field = Arc::new(Field { registers: (0..REGISTERS).map(|_| Register::default()).collect(), closing: AtomicBool::new(false) });
+    let shared = Arc::new(SharedState { registers: (0..REGISTERS).map(|_| Register::default()).collect(), closing: AtomicBool::new(false) });
     let until_us = clock::now_us() + seconds * 1_000_000;
     let mut writers = Vec::new();
     for number in 0..WRITERS {
         let mut order = ids.clone();
         order.rotate_left(number as usize % ids.len());
         let client = group.client(&principal(number), &order, CALL_MS)?;
-        writers.push(tokio::spawn(Writer::new(number, client, field.clone(), seed).work()));
+        writers.push(tokio::spawn(Writer::new(number, client, shared.clone(), seed).work()));
     }
-    let looker = group.client(&operator(), &ids, 1_000)?;
-    let done = nemesis::torment(group, schedule, &looker, until_us).await?;
-    println!("healed; faults {:?}; leaders in turn {:?}", done.faults, done.leaders);
+    let status_client = group.client(&operator(), &ids, 1_000)?;
+    let done = nemesis::inject_faults(group, schedule, &status_client, until_us).await?;
+    println!("healed; faults {:?}; successive leaders {:?}", done.faults, done.leaders);
     let mut findings = Vec::new();
     match wait_until_serving(group).await {
         Ok(took) => println!("every node served {:.1} s after the healing", took.as_secs_f64()),
         Err(error) => findings.push(format!("not healed: {error}")),
     }
-    field.closing.store(true, Ordering::Relaxed);
-    let mut accounts = Vec::new();
+    shared.closing.store(true, Ordering::Relaxed);
+    let mut records = Vec::new();
     for writer in writers {
-        accounts.push(writer.await.map_err(io::Error::other)?);
+        records.push(writer.await.map_err(io::Error::other)?);
     }
     // Everything acknowledged must be on disk, so kill all processes before checking it.
     for id in &ids {
-        group.kill_nine(*id)?;
+        group.sigkill(*id)?;
     }
     group.heal()?;
     if let Err(error) = wait_until_serving(group).await {
-        findings.push(format!("not up again after all had been killed: {error}"));
+        findings.push(format!("the group did not recover after all nodes were killed: {error}"));
     }
-    let registers: Vec<_> = field.registers.iter().map(Register::seen).collect();
-    let mut verdict = verdict::of(&accounts, &registers);
-    let (asked_again, lost) = ask_again(group, &accounts).await?;
-    verdict.asked_again = asked_again;
+    let registers: Vec<_> = shared.registers.iter().map(Register::snapshot).collect();
+    let mut verdict = verdict::of(&records, &registers);
+    let (resent, lost) = resend_acknowledged(group, &records).await?;
+    verdict.resent = resent;
     verdict.findings.extend(lost);
     verdict.findings.extend(findings);
     verdict.findings.extend(broken_invariants(group).await);
-    verdict.findings.append(&mut group.ended_alone);
+    verdict.findings.append(&mut group.unexpected_exits);
     verdict.findings.extend(group.panics());
     if done.leaders.len() < 2 || verdict.refused == 0 || verdict.unknown == 0 {
         verdict.findings.push(format!(
-            "the run shows nothing: leaders {:?}, {} stale accesses, {} unknown",
+            "the faults had too little effect: leaders {:?}, {} stale accesses, {} unknown",
             done.leaders, verdict.refused, verdict.unknown
         ));
     }
@@ -144,32 +144,32 @@ pub async fn wait_until_serving(group: &Group) -> io::Result<Duration> {
 
 /// Sends every acknowledged command again under its id. The first answer must be repeated. If the
 /// command was lost, it would be applied again and answered differently.
-async fn ask_again(group: &Group, accounts: &[Account]) -> io::Result<(u64, Vec<String>)> {
+async fn resend_acknowledged(group: &Group, records: &[WriterRecord]) -> io::Result<(u64, Vec<String>)> {
     let mut asking = Vec::new();
-    for (number, account) in accounts.iter().enumerate() {
+    for (number, record) in records.iter().enumerate() {
         let mut order = group.ids();
         let by = number % order.len();
         order.rotate_left(by);
-        let client = group.client(&principal(number as u32), &order, PATIENT_MS)?;
-        let acknowledged = account.acknowledged.clone();
-        asking.push(tokio::spawn(ask_all(client, acknowledged)));
+        let client = group.client(&principal(number as u32), &order, LONG_TIMEOUT_MS)?;
+        let acknowledged = record.acknowledged.clone();
+        asking.push(tokio::spawn(resend_all(client, acknowledged)));
     }
     let (mut asked, mut lost) = (0, Vec::new());
-    for account in asking {
-        let (count, found) = account.await.map_err(io::Error::other)?;
+    for record in asking {
+        let (count, found) = record.await.map_err(io::Error::other)?;
         asked += count;
         lost.extend(found);
     }
     Ok((asked, lost))
 }
 
-async fn ask_all(client: CoordinatorClient, acknowledged: Vec<crate::writer::Acknowledged>) -> (u64, Vec<String>) {
+async fn resend_all(client: CoordinatorClient, acknowledged: Vec<crate::writer::AcknowledgedCommand>) -> (u64, Vec<String>) {
     let (mut asked, mut lost) = (0, Vec::new());
     for known in acknowledged {
         asked += 1;
         match client.submit(known.request_id.as_str().into(), known.command.clone()).await {
             Ok(answer) if answer == known.answer => {}
-            again => lost.push(format!("{} was answered {:?}, and asked again {again:?}: it is lost", known.request_id, known.answer)),
+            again => lost.push(format!("{} was lost: the first answer was {:?}, but a retry got {again:?}", known.request_id, known.answer)),
         }
     }
     (asked, lost)
@@ -178,7 +178,7 @@ async fn ask_all(client: CoordinatorClient, acknowledged: Vec<crate::writer::Ack
 /// Returns the violations that the coordinator itself counted, and checks that no lease of a
 /// finished client remains.
 async fn broken_invariants(group: &Group) -> Vec<String> {
-    let client = match group.client(&operator(), &group.ids(), PATIENT_MS) {
+    let client = match group.client(&operator(), &group.ids(), LONG_TIMEOUT_MS) {
         Ok(client) => client,
         Err(error) => return vec![format!("no client: {error}")],
     };
@@ -200,7 +200,7 @@ async fn broken_invariants(group: &Group) -> Vec<String> {
                 Ok(Answer::Leased { .. }) => break,
                 Ok(Answer::Waiting { .. }) if clock::now_us() < until_us => tokio::time::sleep(Duration::from_millis(100)).await,
                 other => {
-                    found.push(format!("scope {number} never came free: {other:?}"));
+                    found.push(format!("scope {number} was never released: {other:?}"));
                     break;
                 }
             }

@@ -40,14 +40,14 @@ impl Fault {
 
     /// Returns true if the fault needs links that can be cut.
     #[must_use]
-    pub const fn needs_wires(self) -> bool {
+    pub const fn is_partition(self) -> bool {
         matches!(self, Self::Isolated | Self::Unheard | Self::Deaf | Self::Parted | Self::Unreachable)
     }
 }
 
 /// A scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct ScheduledFault {
     /// Start, counted from the beginning of the run.
     pub at_ms: u64,
     pub lasts_ms: u64,
@@ -55,7 +55,7 @@ pub struct Trouble {
     pub target: Target,
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for ScheduledFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>6} ms: {:?} of {:?} for {} ms", self.at_ms, self.fault, self.target, self.lasts_ms)
     }
@@ -64,7 +64,7 @@ impl fmt::Display for Trouble {
 /// Draws faults for `seconds`. Every kind is used before any kind is repeated, except
 /// for the most common ones.
 #[must_use]
-pub fn draw(seed: u64, seconds: u64, nodes: &[u64], with_wires: bool) -> Vec<Trouble> {
+pub fn draw(seed: u64, seconds: u64, nodes: &[u64], with_partitions: bool) -> Vec<ScheduledFault> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut deck: Vec<Fault> = Vec::new();
     let mut at_ms = 1_500;
@@ -72,7 +72,7 @@ pub fn draw(seed: u64, seconds: u64, nodes: &[u64], with_wires: bool) -> Vec<Tro
     // The last fault ends before the group is healed.
     while at_ms < seconds * 1_000 {
         if deck.is_empty() {
-            let usual = Fault::ALL.into_iter().filter(|fault| with_wires || !fault.needs_wires());
+            let usual = Fault::ALL.into_iter().filter(|fault| with_partitions || !fault.is_partition());
             // Crashes and pauses are the most common faults in practice, so they are
             // drawn twice as often.
             deck = usual.chain([Fault::KillNine, Fault::Pause]).collect();
@@ -80,7 +80,7 @@ pub fn draw(seed: u64, seconds: u64, nodes: &[u64], with_wires: bool) -> Vec<Tro
         }
         let Some(fault) = deck.pop() else { break };
         let target = if rng.random_bool(0.6) { Target::Leader } else { Target::Node(nodes[rng.random_range(0..nodes.len())]) };
-        drawn.push(Trouble { at_ms, lasts_ms: rng.random_range(300..4_000), fault, target });
+        drawn.push(ScheduledFault { at_ms, lasts_ms: rng.random_range(300..4_000), fault, target });
         at_ms += rng.random_range(600..3_500);
     }
     drawn

@@ -1,9 +1,9 @@
 //! The result of a run, checked from the outside.
 
-use crate::history::{Asked, Heard, Operation};
-use crate::linearize::{self, Found};
+use crate::history::{LockRequest, LockResponse, Operation};
+use crate::linearize::{self, SearchResult};
 use crate::register::Contents;
-use crate::writer::Account;
+use crate::writer::WriterRecord;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -25,32 +25,32 @@ pub struct Verdict {
     /// Steps of the search for a sequential order.
     pub steps: u64,
     /// Acknowledged commands that were sent again at the end.
-    pub asked_again: u64,
+    pub resent: u64,
     /// All violated guarantees.
     pub findings: Vec<String>,
 }
 
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { answered, unknown, granted, written, refused, late, steps, asked_again, findings } = self;
+        let Self { answered, unknown, granted, written, refused, late, steps, resent, findings } = self;
         writeln!(f, "{answered} calls answered, {unknown} unknown, {granted} leases")?;
-        writeln!(f, "{written} writes taken, {refused} stale accesses refused, {late} writes tried after the end of their lease")?;
-        writeln!(f, "{asked_again} acknowledged commands asked for again; an order was found in {steps} steps")?;
+        writeln!(f, "{written} writes accepted, {refused} stale accesses refused, {late} writes tried after the end of their lease")?;
+        writeln!(f, "{resent} acknowledged commands resent; an order was found in {steps} steps")?;
         findings.iter().try_for_each(|finding| writeln!(f, "BROKEN: {finding}"))
     }
 }
 
 /// Checks the recorded calls and the registers.
 #[must_use]
-pub fn of(accounts: &[Account], registers: &[Contents]) -> Verdict {
+pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
     let mut verdict = Verdict::default();
-    for account in accounts {
-        verdict.late += account.late_writes;
-        verdict.unknown += account.unknown;
-        verdict.findings.extend(account.unexpected.iter().map(|what| format!("an answer that nobody may get: {what}")));
+    for record in records {
+        verdict.late += record.late_writes;
+        verdict.unknown += record.unknown;
+        verdict.findings.extend(record.unexpected.iter().map(|what| format!("unexpected answer: {what}")));
     }
     let mut by_scope: BTreeMap<usize, Vec<Operation>> = BTreeMap::new();
-    for (scope, operation) in accounts.iter().flat_map(|account| &account.operations) {
+    for (scope, operation) in records.iter().flat_map(|record| &record.operations) {
         by_scope.entry(*scope).or_default().push(*operation);
     }
     for (scope, operations) in by_scope {
@@ -59,29 +59,29 @@ pub fn of(accounts: &[Account], registers: &[Contents]) -> Verdict {
         verdict.granted += granted.len() as u64;
         verdict.findings.extend(tokens(scope, &granted));
         match linearize::search(operations) {
-            Found::Order { steps } => verdict.steps += steps,
-            Found::None { placed, lock, stuck } => {
+            SearchResult::Order { steps } => verdict.steps += steps,
+            SearchResult::None { placed, lock, stuck } => {
                 verdict.findings.push(format!(
-                    "scope {scope}: no order explains the answers; after {placed} calls, with {lock:?}, none of these can come: {stuck:?}"
+                    "scope {scope}: not linearizable; after {placed} calls, with {lock:?}, none of these can be next: {stuck:?}"
                 ));
             }
-            Found::GaveUp => verdict
+            SearchResult::GaveUp => verdict
                 .findings
-                .push(format!("scope {scope}: no order was found in {} steps, nor that there is none", linearize::STEPS_MAX)),
+                .push(format!("scope {scope}: the linearizability search gave up after {} steps", linearize::STEPS_MAX)),
         }
     }
     for (scope, contents) in registers.iter().enumerate() {
         verdict.written += contents.taken.len() as u64;
         verdict.refused += contents.refused.len() as u64;
-        verdict.findings.extend(register(scope, contents, accounts));
+        verdict.findings.extend(register(scope, contents, records));
     }
     verdict
 }
 
 /// Returns the granted leases, sorted by token.
 fn granted(operations: &[Operation]) -> Vec<(u64, &Operation)> {
-    let takes = operations.iter().filter(|o| o.asked == Asked::Take);
-    let mut granted: Vec<_> = takes.filter_map(|o| if let Heard::Leased(token) = o.heard { Some((token, o)) } else { None }).collect();
+    let takes = operations.iter().filter(|o| o.asked == LockRequest::Take);
+    let mut granted: Vec<_> = takes.filter_map(|o| if let LockResponse::Leased(token) = o.response { Some((token, o)) } else { None }).collect();
     granted.sort_by_key(|(token, _)| *token);
     granted
 }
@@ -106,27 +106,27 @@ fn tokens(scope: usize, granted: &[(u64, &Operation)]) -> Vec<String> {
 
 /// Checks a register: tokens never decreased, each one belonged to its writer, no write was lost,
 /// and only outdated tokens were refused.
-fn register(scope: usize, contents: &Contents, accounts: &[Account]) -> Vec<String> {
+fn register(scope: usize, contents: &Contents, records: &[WriterRecord]) -> Vec<String> {
     let mut found = Vec::new();
     let mut highest = 0;
     for (taken, expected) in contents.taken.iter().zip(1..) {
         if taken.token < highest {
-            found.push(format!("register {scope} took a write with token {} after one with {highest} (I3)", taken.token));
+            found.push(format!("register {scope} accepted a write with token {} after one with {highest} (I3)", taken.token));
         }
         highest = taken.token.max(highest);
-        let owner = accounts.get(taken.client as usize);
-        if !owner.is_some_and(|account| account.granted.iter().any(|g| g.scope == scope && g.token == taken.token)) {
+        let owner = records.get(taken.client as usize);
+        if !owner.is_some_and(|record| record.granted.iter().any(|g| g.scope == scope && g.token == taken.token)) {
             found.push(format!("register {scope}: writer {} wrote with token {}, which is not its own", taken.client, taken.token));
         }
         if taken.value != expected {
-            found.push(format!("register {scope}: write {expected} says {}: two held the lease at once (I1)", taken.value));
+            found.push(format!("register {scope}: write {expected} has value {}: two writers held the lease at once (I1)", taken.value));
         }
     }
     for refused in &contents.refused {
-        let live = accounts.get(refused.client as usize).into_iter().flat_map(|a| &a.granted);
+        let live = records.get(refused.client as usize).into_iter().flat_map(|a| &a.granted);
         let mut live = live.filter(|g| g.scope == scope && g.token == refused.token && g.holds_until_us > refused.at_us);
         if live.next().is_some() {
-            found.push(format!("register {scope}: {refused:?}, though its lease was live: somebody else got a higher token (I1)"));
+            found.push(format!("register {scope}: {refused:?}, although its lease was active: another writer got a higher token (I1)"));
         }
     }
     found

@@ -2,7 +2,7 @@
 //! the end of a lease and writes anyway.
 
 use crate::clock;
-use crate::history::{Asked, Heard, Operation};
+use crate::history::{LockRequest, LockResponse, Operation};
 use crate::node;
 use crate::register::Register;
 use picket_coordinator_client::CoordinatorClient;
@@ -20,10 +20,10 @@ use std::time::Duration;
 /// are read at different moments.
 const SLACK_MS: u64 = 250;
 /// Maximum number of polls for a place in the queue.
-const QUEUE_ASKS_MAX: u32 = 30;
+const QUEUE_POLLS_MAX: u32 = 30;
 
 /// The registers, each protected by the scope with the same number.
-pub struct Field {
+pub struct SharedState {
     /// One register for each scope.
     pub registers: Vec<Register>,
     /// Set when the writers must finish.
@@ -38,7 +38,7 @@ pub fn scope(number: usize) -> Scope {
 
 /// A command with its answer.
 #[derive(Clone, Debug)]
-pub struct Acknowledged {
+pub struct AcknowledgedCommand {
     pub request_id: String,
     pub command: Command,
     pub answer: Answer,
@@ -46,7 +46,7 @@ pub struct Acknowledged {
 
 /// A lease granted to this writer.
 #[derive(Clone, Copy, Debug)]
-pub struct Granted {
+pub struct GrantedLease {
     /// The number of its scope.
     pub scope: usize,
     pub token: u64,
@@ -56,13 +56,13 @@ pub struct Granted {
 
 /// What a writer recorded.
 #[derive(Debug, Default)]
-pub struct Account {
+pub struct WriterRecord {
     /// Its calls, with the number of the scope.
     pub operations: Vec<(usize, Operation)>,
     /// Its acknowledged commands.
-    pub acknowledged: Vec<Acknowledged>,
+    pub acknowledged: Vec<AcknowledgedCommand>,
     /// Its leases.
-    pub granted: Vec<Granted>,
+    pub granted: Vec<GrantedLease>,
     /// Number of calls without an answer.
     pub unknown: u64,
     /// Number of writes attempted after the end of the lease.
@@ -74,14 +74,14 @@ pub struct Account {
 pub struct Writer {
     pub number: u32,
     client: CoordinatorClient,
-    field: Arc<Field>,
+    shared: Arc<SharedState>,
     rng: ChaCha8Rng,
     asked: u64,
-    account: Account,
+    record: WriterRecord,
 }
 
 /// A lease that the writer currently uses.
-struct InHand {
+struct ActiveLease {
     tokens: Vec<(usize, u64)>,
     ttl_ms: u64,
 }
@@ -89,9 +89,9 @@ struct InHand {
 impl Writer {
     /// Creates a writer with its own identity and random numbers.
     #[must_use]
-    pub fn new(number: u32, client: CoordinatorClient, field: Arc<Field>, seed: u64) -> Self {
+    pub fn new(number: u32, client: CoordinatorClient, shared: Arc<SharedState>, seed: u64) -> Self {
         let rng = ChaCha8Rng::seed_from_u64(seed ^ (u64::from(number) << 32));
-        Self { number, client, field, rng, asked: 0, account: Account::default() }
+        Self { number, client, shared, rng, asked: 0, record: WriterRecord::default() }
     }
 
     async fn pause(&mut self, ms: std::ops::Range<u64>) {
@@ -100,17 +100,17 @@ impl Writer {
     }
 
     /// Works until `closing` is set.
-    pub async fn work(mut self) -> Account {
-        while !self.field.closing.load(Ordering::Relaxed) {
+    pub async fn work(mut self) -> WriterRecord {
+        while !self.shared.closing.load(Ordering::Relaxed) {
             if self.rng.random_bool(0.15) {
-                self.look().await;
+                self.read_holder().await;
             }
             if let Some(lease) = self.take().await {
                 self.use_lease(lease).await;
             }
             self.pause(10..120).await;
         }
-        self.account
+        self.record
     }
 
     fn next_id(&mut self) -> String {
@@ -118,40 +118,40 @@ impl Writer {
         format!("w{}-{}", self.number, self.asked)
     }
 
-    fn note(&mut self, scopes: &[usize], operation: Operation) {
-        self.account.unknown += u64::from(!operation.is_known());
-        self.account.operations.extend(scopes.iter().map(|scope| (*scope, operation)));
+    fn record_call(&mut self, scopes: &[usize], operation: Operation) {
+        self.record.unknown += u64::from(!operation.is_known());
+        self.record.operations.extend(scopes.iter().map(|scope| (*scope, operation)));
     }
 
     fn acknowledge(&mut self, request_id: &str, command: &Command, answer: &Answer) {
         let (request_id, command, answer) = (request_id.to_owned(), command.clone(), answer.clone());
-        self.account.acknowledged.push(Acknowledged { request_id, command, answer });
+        self.record.acknowledged.push(AcknowledgedCommand { request_id, command, answer });
     }
 
     const fn holds_from(began_us: u64, ttl_ms: u64) -> u64 {
         began_us + (ttl_ms.saturating_sub(SLACK_MS)) * 1_000
     }
 
-    async fn look(&mut self) {
+    async fn read_holder(&mut self) {
         let began_us = clock::now_us();
         // A failed read gives no information.
         let Ok(status) = self.client.status().await else { return };
         let ended_us = clock::now_us();
-        for number in 0..self.field.registers.len() {
+        for number in 0..self.shared.registers.len() {
             let seen = status.leases.iter().find(|lease| lease.scope == scope(number)).map(|lease| lease.token.0);
-            let heard = Heard::Seen(seen);
-            let operation = Operation { client: self.number, asked: Asked::Look, heard, began_us, ended_us, holds_until_us: 0 };
-            self.note(&[number], operation);
+            let response = LockResponse::Seen(seen);
+            let operation = Operation { client: self.number, asked: LockRequest::Look, response, began_us, ended_us, holds_until_us: 0 };
+            self.record_call(&[number], operation);
         }
     }
 
     /// Takes a lease on one or two scopes, at once or through the queue.
-    async fn take(&mut self) -> Option<InHand> {
-        let count = self.field.registers.len();
+    async fn take(&mut self) -> Option<ActiveLease> {
+        let count = self.shared.registers.len();
         let first = self.rng.random_range(0..count);
         let ttl_ms = self.rng.random_range(1_000..3_000);
         if self.rng.random_bool(0.4) {
-            return self.take_in_turn(first, ttl_ms).await;
+            return self.take_queued(first, ttl_ms).await;
         }
         let mut numbers = vec![first];
         if self.rng.random_bool(0.15) && first + 1 < count {
@@ -163,8 +163,8 @@ impl Writer {
         let holds_until_us = Self::holds_from(began_us, ttl_ms);
         let mut call = Operation {
             client: self.number,
-            asked: Asked::Take,
-            heard: Heard::Unknown,
+            asked: LockRequest::Take,
+            response: LockResponse::Unknown,
             began_us,
             ended_us: clock::now_us(),
             holds_until_us,
@@ -174,19 +174,19 @@ impl Writer {
             Ok(answer) if is_refusal(&answer, LimitRule::TargetBusy) => {
                 // With two scopes, it is unknown which one was leased.
                 if numbers.len() == 1 {
-                    call.heard = Heard::Refused;
-                    self.note(&numbers, call);
+                    call.response = LockResponse::Refused;
+                    self.record_call(&numbers, call);
                 }
                 self.acknowledge(&request_id, &command, &answer);
                 None
             }
             Ok(answer) => {
-                self.account.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
+                self.record.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
                 None
             }
             Err(_) => {
                 call.ended_us = u64::MAX;
-                self.note(&numbers, call);
+                self.record_call(&numbers, call);
                 None
             }
         }
@@ -194,23 +194,23 @@ impl Writer {
 
     /// Polls with the same id until the lease is granted. Only for a single scope: a free scope can
     /// be reserved for a request that waits for two.
-    async fn take_in_turn(&mut self, number: usize, ttl_ms: u64) -> Option<InHand> {
+    async fn take_queued(&mut self, number: usize, ttl_ms: u64) -> Option<ActiveLease> {
         let command = Command::QueueLease { scopes: vec![scope(number)], ttl_ms: ttl_ms as i64, priority: LeasePriority::Repair };
         let (began_us, request_id) = (clock::now_us(), self.next_id());
         // The lease was granted after this time. An earlier, unanswered call may have
         // been the one that took it.
         let mut since_us = began_us;
         let mut call =
-            Operation { client: self.number, asked: Asked::Take, heard: Heard::Unknown, began_us, ended_us: u64::MAX, holds_until_us: 0 };
+            Operation { client: self.number, asked: LockRequest::Take, response: LockResponse::Unknown, began_us, ended_us: u64::MAX, holds_until_us: 0 };
         let mut before_us = began_us;
-        for _ in 0..QUEUE_ASKS_MAX {
+        for _ in 0..QUEUE_POLLS_MAX {
             let asked_us = clock::now_us();
             let answer = self.client.submit(request_id.as_str().into(), command.clone()).await;
             let ended_us = clock::now_us();
             if ended_us.saturating_sub(before_us) > (node::WAIT_TTL_MS as u64).saturating_sub(SLACK_MS) * 1_000 {
                 // After such a long gap, a lease may have been granted and
                 // expired before this poll.
-                self.note(&[number], Operation { began_us: before_us, ..call });
+                self.record_call(&[number], Operation { began_us: before_us, ..call });
             }
             before_us = asked_us;
             match answer {
@@ -221,20 +221,20 @@ impl Writer {
                 Ok(Answer::Waiting { .. }) => {
                     since_us = asked_us;
                     // A place in the queue means that another lease is active.
-                    let held = Operation { heard: Heard::Refused, began_us: asked_us, ended_us, ..call };
-                    self.note(&[number], held);
+                    let held = Operation { response: LockResponse::Refused, began_us: asked_us, ended_us, ..call };
+                    self.record_call(&[number], held);
                 }
                 Ok(answer) => {
-                    self.account.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
+                    self.record.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
                     return None;
                 }
-                Err(_) if self.field.closing.load(Ordering::Relaxed) => break,
+                Err(_) if self.shared.closing.load(Ordering::Relaxed) => break,
                 Err(_) => {}
             }
             self.pause(30..250).await;
         }
         // The lease may still be granted, and then expire.
-        self.note(&[number], call);
+        self.record_call(&[number], call);
         None
     }
 
@@ -246,23 +246,23 @@ impl Writer {
         request_id: &str,
         command: &Command,
         answer: &Answer,
-    ) -> Option<InHand> {
+    ) -> Option<ActiveLease> {
         let Answer::Leased { tokens, .. } = answer else { return None };
         let tokens: Vec<_> = numbers.iter().filter_map(|n| Some((*n, tokens.get(&scope(*n))?.0))).collect();
         if tokens.len() != numbers.len() {
-            self.account.unexpected.push(format!("{request_id}: a token is missing in {answer:?}"));
+            self.record.unexpected.push(format!("{request_id}: a token is missing in {answer:?}"));
         }
         for (number, token) in &tokens {
-            self.note(&[*number], Operation { heard: Heard::Leased(*token), ..call });
-            self.account.granted.push(Granted { scope: *number, token: *token, holds_until_us: call.holds_until_us });
+            self.record_call(&[*number], Operation { response: LockResponse::Leased(*token), ..call });
+            self.record.granted.push(GrantedLease { scope: *number, token: *token, holds_until_us: call.holds_until_us });
         }
         self.acknowledge(request_id, command, answer);
-        Some(InHand { tokens, ttl_ms })
+        Some(ActiveLease { tokens, ttl_ms })
     }
 
-    async fn use_lease(&mut self, lease: InHand) {
+    async fn use_lease(&mut self, lease: ActiveLease) {
         for _ in 0..self.rng.random_range(1..4) {
-            self.add_one(&lease).await;
+            self.increment(&lease).await;
             if self.rng.random_bool(0.3) {
                 self.renew(&lease).await;
             }
@@ -271,8 +271,8 @@ impl Writer {
             // Behave like a process that was paused and does not know it.
             let beyond_ms = lease.ttl_ms + self.rng.random_range(200..1_500);
             tokio::time::sleep(Duration::from_millis(beyond_ms)).await;
-            self.account.late_writes += 1;
-            self.add_one(&lease).await;
+            self.record.late_writes += 1;
+            self.increment(&lease).await;
         }
         if self.rng.random_bool(0.8) {
             self.release(&lease).await;
@@ -281,56 +281,56 @@ impl Writer {
 
     /// Increments each register of the lease. If two writers did this at the same time,
     /// an update would be lost.
-    async fn add_one(&mut self, lease: &InHand) {
+    async fn increment(&mut self, lease: &ActiveLease) {
         for (number, token) in &lease.tokens {
-            let field = self.field.clone();
-            let register = &field.registers[*number];
+            let shared = self.shared.clone();
+            let register = &shared.registers[*number];
             let Some(value) = register.read(self.number, *token, clock::now_us()) else { continue };
             self.pause(0..40).await;
             register.write(self.number, *token, value + 1, clock::now_us());
         }
     }
 
-    async fn renew(&mut self, lease: &InHand) {
+    async fn renew(&mut self, lease: &ActiveLease) {
         let Some((number, token)) = lease.tokens.first().copied() else { return };
         let command = Command::RenewLease { scope: scope(number), token: FencingToken(token), ttl_ms: lease.ttl_ms as i64 };
         let holds_until_us = Self::holds_from(clock::now_us(), lease.ttl_ms);
-        if self.ask_about(lease, Asked::Renew, command, holds_until_us).await {
-            let again = lease.tokens.iter().map(|(scope, token)| Granted { scope: *scope, token: *token, holds_until_us });
-            self.account.granted.extend(again);
+        if self.renew_or_release(lease, LockRequest::Renew, command, holds_until_us).await {
+            let again = lease.tokens.iter().map(|(scope, token)| GrantedLease { scope: *scope, token: *token, holds_until_us });
+            self.record.granted.extend(again);
         }
     }
 
-    async fn release(&mut self, lease: &InHand) {
+    async fn release(&mut self, lease: &ActiveLease) {
         let Some((number, token)) = lease.tokens.first().copied() else { return };
         // Once the release is sent, the lease no longer counts as active, even if the release fails.
         let now_us = clock::now_us();
-        for granted in self.account.granted.iter_mut().filter(|g| lease.tokens.contains(&(g.scope, g.token))) {
+        for granted in self.record.granted.iter_mut().filter(|g| lease.tokens.contains(&(g.scope, g.token))) {
             granted.holds_until_us = granted.holds_until_us.min(now_us);
         }
         let command = Command::ReleaseLease { scope: scope(number), token: FencingToken(token) };
-        self.ask_about(lease, Asked::Release, command, 0).await;
+        self.renew_or_release(lease, LockRequest::Release, command, 0).await;
     }
 
     /// Renews or releases a lease, always with all of its scopes. Returns true on success.
-    async fn ask_about(&mut self, lease: &InHand, asked: fn(u64) -> Asked, command: Command, holds_until_us: u64) -> bool {
+    async fn renew_or_release(&mut self, lease: &ActiveLease, asked: fn(u64) -> LockRequest, command: Command, holds_until_us: u64) -> bool {
         let (began_us, request_id) = (clock::now_us(), self.next_id());
         let answer = self.client.submit(request_id.as_str().into(), command.clone()).await.ok();
         let ended_us = if answer.is_some() { clock::now_us() } else { u64::MAX };
         for (number, token) in &lease.tokens {
-            let heard = match &answer {
-                None => Heard::Unknown,
-                Some(Answer::Leased { tokens, .. }) => tokens.get(&scope(*number)).map_or(Heard::Refused, |token| Heard::Leased(token.0)),
-                Some(Answer::Done) => Heard::Done,
-                Some(_) => Heard::Refused,
+            let response = match &answer {
+                None => LockResponse::Unknown,
+                Some(Answer::Leased { tokens, .. }) => tokens.get(&scope(*number)).map_or(LockResponse::Refused, |token| LockResponse::Leased(token.0)),
+                Some(Answer::Done) => LockResponse::Done,
+                Some(_) => LockResponse::Refused,
             };
-            let call = Operation { client: self.number, asked: asked(*token), heard, began_us, ended_us, holds_until_us };
-            self.note(&[*number], call);
+            let call = Operation { client: self.number, asked: asked(*token), response, began_us, ended_us, holds_until_us };
+            self.record_call(&[*number], call);
         }
         let Some(answer) = answer else { return false };
         let is_granted = matches!(answer, Answer::Leased { .. } | Answer::Done);
         if !is_granted && !is_refusal(&answer, LimitRule::NotAllowed) {
-            self.account.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
+            self.record.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
             return false;
         }
         self.acknowledge(&request_id, &command, &answer);

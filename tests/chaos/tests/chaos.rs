@@ -4,7 +4,7 @@ use std::process::Command;
 
 /// `PICKET_CHAOS_SEED` and `PICKET_CHAOS_SECONDS` select another run.
 #[test]
-fn real_processes_keep_every_promise_under_faults() {
+fn guarantees_hold_for_real_processes_under_faults() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_picket-coordinator-chaos"));
     command.arg("run");
     for (option, name) in [("--seed", "PICKET_CHAOS_SEED"), ("--seconds", "PICKET_CHAOS_SECONDS")] {
@@ -13,7 +13,7 @@ fn real_processes_keep_every_promise_under_faults() {
         }
     }
     let output = command.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stdout);
-    println!("{said}{}", String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "a promise was broken; the same faults once more: PICKET_CHAOS_SEED");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    println!("{stdout}{}", String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "a guarantee was violated; set PICKET_CHAOS_SEED to repeat the same faults");
 }

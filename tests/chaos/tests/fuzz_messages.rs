@@ -2,8 +2,8 @@
 //! openraft.
 
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
-use picket_coordinator::raft::wire::{Forwarded, ask};
-use picket_coordinator::raft::{TypeConfig, codec, received};
+use picket_coordinator::raft::wire::{ForwardedCommand, call_kind};
+use picket_coordinator::raft::{TypeConfig, codec, validate};
 use picket_coordinator_chaos::fuzz::{self, Message, Mutator};
 use rand::RngExt as _;
 
@@ -15,33 +15,33 @@ const NODE: u64 = 2;
 
 /// Decodes and validates a message. Returns true if it is accepted. A snapshot is validated as a
 /// whole, so a changed header is combined with a valid state and vice versa.
-fn taken(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
+fn is_accepted(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
     let snapshot =
-        |head: &[u8], state: &[u8]| serde_json::from_slice(head).is_ok_and(|head| received::snapshot(NODE, &head, state).is_ok());
+        |head: &[u8], state: &[u8]| serde_json::from_slice(head).is_ok_and(|head| validate::snapshot(NODE, &head, state).is_ok());
     match kind {
-        ask::APPEND => codec::append(body.to_vec().into()).is_ok_and(|said| received::append(NODE, &said).is_ok()),
-        ask::VOTE | ask::PRE_VOTE => {
-            codec::whole::<VoteRequest<TypeConfig>>(body).is_ok_and(|said| received::candidate(NODE, &said).is_ok())
+        call_kind::APPEND => codec::append(body.to_vec().into()).is_ok_and(|request| validate::append(NODE, &request).is_ok()),
+        call_kind::VOTE | call_kind::PRE_VOTE => {
+            codec::decode_exact::<VoteRequest<TypeConfig>>(body).is_ok_and(|request| validate::candidate(NODE, &request).is_ok())
         }
-        ask::TRANSFER_LEADER => {
-            codec::whole::<TransferLeaderRequest<TypeConfig>>(body).is_ok_and(|said| received::transfer(NODE, &said).is_ok())
+        call_kind::TRANSFER_LEADER => {
+            codec::decode_exact::<TransferLeaderRequest<TypeConfig>>(body).is_ok_and(|request| validate::transfer(NODE, &request).is_ok())
         }
-        ask::FORWARD => Forwarded::read(&body.to_vec().into()).is_ok(),
-        ask::SNAPSHOT_BEGIN => snapshot(body, state),
-        ask::SNAPSHOT_CHUNK => snapshot(head, body),
+        call_kind::FORWARD => ForwardedCommand::read(&body.to_vec().into()).is_ok(),
+        call_kind::SNAPSHOT_BEGIN => snapshot(body, state),
+        call_kind::SNAPSHOT_CHUNK => snapshot(head, body),
         // These kinds have no body.
         _ => true,
     }
 }
 
 #[test]
-fn changed_messages_of_nodes_are_read_or_refused() {
+fn mutated_node_messages_are_parsed_or_rejected() {
     let mut messages = fuzz::messages(NODE, 7);
     messages.retain(|message| !message.body.is_empty());
     let body_of = |kind| messages.iter().find(|m| m.kind == kind).unwrap().body.clone();
-    let (head, state) = (body_of(ask::SNAPSHOT_BEGIN), body_of(ask::SNAPSHOT_CHUNK));
+    let (head, state) = (body_of(call_kind::SNAPSHOT_BEGIN), body_of(call_kind::SNAPSHOT_CHUNK));
     for Message { kind, body } in &messages {
-        assert!(taken(*kind, body, &head, &state), "a real message is refused: kind {kind}");
+        assert!(is_accepted(*kind, body, &head, &state), "a real message is refused: kind {kind}");
     }
     let seeds = fuzz::seeds();
     println!("seeds {seeds:?}, {INPUTS} inputs");
@@ -52,11 +52,11 @@ fn changed_messages_of_nodes_are_read_or_refused() {
             let Message { kind, body } = mutator.pick(&messages).clone();
             let other = mutator.pick(&messages).body.clone();
             let bytes = if mutator.rng.random_bool(0.1) { mutator.garbage() } else { mutator.bytes(&body, &other) };
-            *if taken(kind, &bytes, &head, &state) { &mut accepted } else { &mut refused } += 1;
+            *if is_accepted(kind, &bytes, &head, &state) { &mut accepted } else { &mut refused } += 1;
         }
     }
     let mb = fuzz::resident_mb(None).unwrap();
-    println!("{accepted} could have come from a node, {refused} refused, {mb} MB");
-    assert!(accepted > 1_000 && refused > 100_000, "{accepted} taken, {refused} refused: the inputs show nothing");
+    println!("{accepted} accepted, {refused} refused, {mb} MB");
+    assert!(accepted > 1_000 && refused > 100_000, "{accepted} accepted, {refused} refused: too few to cover both cases");
     assert!(mb < MEMORY_MAX_MB, "{mb} MB");
 }

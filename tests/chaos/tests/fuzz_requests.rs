@@ -15,7 +15,7 @@ use picket_coordinator::raft::machine::Machine;
 use picket_coordinator::raft::network::Peers;
 use picket_coordinator::tls::Identity;
 use picket_coordinator::{RaftTimers, pki};
-use picket_coordinator_chaos::fuzz::{self, Mutator, Panics, Said};
+use picket_coordinator_chaos::fuzz::{self, Mutator, Panics, SampleRequest};
 use picket_coordinator_chaos::{clock, node};
 use picket_core::ids::{AgentKind, Principal};
 use rand::RngExt as _;
@@ -39,7 +39,7 @@ const MEMORY_MAX_MB: u64 = 1_500;
 const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
 
 /// Starts a group of one node.
-async fn lone_node(dir: &Path) -> Arc<Node> {
+async fn single_node(dir: &Path) -> Arc<Node> {
     let pki_dir = dir.join("pki");
     pki::init_demo(&pki_dir, &[Principal::Node(1)], &[]).unwrap();
     let identity = Identity::read(&pki_dir, &Principal::Node(1)).unwrap();
@@ -55,7 +55,7 @@ async fn lone_node(dir: &Path) -> Arc<Node> {
     Arc::new(Node::new(1, raft, machine, peers, key, "fuzzed".to_owned(), Arc::new(clock::now)))
 }
 
-fn anyone(mutator: &mut Mutator) -> Principal {
+fn random_principal(mutator: &mut Mutator) -> Principal {
     match mutator.rng.random_range(0..7) {
         0 => Principal::Agent(AgentKind::ALL[mutator.rng.random_range(0..3)]),
         1 => Principal::Observer("east".into()),
@@ -73,11 +73,11 @@ fn request(method: &str, uri: Uri, body: Vec<u8>, by: Principal) -> Request<Body
 }
 
 /// Builds one input: usually a command, otherwise a request to another route or to an unknown one.
-fn input(mutator: &mut Mutator, corpus: &[Said], n: u64) -> Request<Body> {
-    let said = mutator.pick(corpus).clone();
+fn input(mutator: &mut Mutator, corpus: &[SampleRequest], n: u64) -> Request<Body> {
+    let sample = mutator.pick(corpus).clone();
     let other = mutator.pick(corpus).request.clone();
-    let by = if mutator.rng.random_bool(0.8) { said.by.clone() } else { anyone(mutator) };
-    let mut message = said.request;
+    let by = if mutator.rng.random_bool(0.8) { sample.by.clone() } else { random_principal(mutator) };
+    let mut message = sample.request;
     // Without a new id, the second use of each request would be a retry.
     message["request_id"] = Value::from(format!("f{n}"));
     let submit = Uri::from_static("/v1/submit");
@@ -124,10 +124,10 @@ async fn send(router: axum::Router, request: Request<Body>, answers: &[AtomicU64
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_million_inputs_crash_nothing_and_fill_nothing() {
+async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
     let panics = Panics::listen();
     let dir = tempfile::tempdir().unwrap();
-    let node = lone_node(dir.path()).await;
+    let node = single_node(dir.path()).await;
     let router = api::router(node.clone());
     let corpus = Arc::new(fuzz::requests());
     let answers: Arc<[AtomicU64; 600]> = Arc::new(std::array::from_fn(|_| AtomicU64::new(0)));
@@ -154,12 +154,12 @@ async fn a_million_inputs_crash_nothing_and_fill_nothing() {
         while !callers.is_empty() {
             tokio::select! {
                 done = callers.join_next() => if let Some(done) = done { done.unwrap() },
-                () = well_behaved(&router, good) => good += 1,
+                () = assert_serves(&router, good) => good += 1,
             }
         }
         let mb = fuzz::resident_mb(None).unwrap();
         println!("seed {seed}: {mb} MB after {:.0} s", begun.elapsed().as_secs_f64());
-        assert_eq!(panics.heard(), Vec::<String>::new(), "seed {seed}");
+        assert_eq!(panics.recorded(), Vec::<String>::new(), "seed {seed}");
         assert!(mb < MEMORY_MAX_MB, "seed {seed}: {mb} MB");
         if round + 1 == seeds.len() / 2 {
             half_mb = Some(mb);
@@ -176,14 +176,14 @@ async fn a_million_inputs_crash_nothing_and_fill_nothing() {
         node.machine.read_at(|_, last| last.map_or(0, |l| l.index))
     );
     assert!(node.raft.metrics().borrow_watched().running_state.is_ok(), "Raft ended");
-    well_behaved(&router, u64::MAX).await;
+    assert_serves(&router, u64::MAX).await;
     // Check that many inputs reached the state machine and many others were refused before it.
     assert!(answered.get(&200).is_some_and(|n| *n > count / 20) && answered.get(&400).is_some_and(|n| *n > count / 20), "{answered:?}");
-    assert_eq!(panics.heard(), Vec::<String>::new());
+    assert_eq!(panics.recorded(), Vec::<String>::new());
 }
 
 /// Checks that valid requests of another client are still served.
-async fn well_behaved(router: &axum::Router, n: u64) {
+async fn assert_serves(router: &axum::Router, n: u64) {
     tokio::time::sleep(Duration::from_millis(50)).await;
     let text = format!(r#"{{"request_id":"good-{n}","command":{{"command":"forget_answers","requests":[]}}}}"#);
     for (method, path, body) in [("POST", "/v1/submit", text.into_bytes()), ("GET", "/v1/status", Vec::new())] {

@@ -4,7 +4,7 @@
 use picket_coordinator::raft::machine::Machine;
 use picket_coordinator::raft::wire::ALPN;
 use picket_coordinator::tls::Identity;
-use picket_coordinator_chaos::fuzz::{self, Message, Mutator, Said};
+use picket_coordinator_chaos::fuzz::{self, Message, Mutator, SampleRequest};
 use picket_coordinator_chaos::group::Group;
 use picket_coordinator_chaos::node;
 use picket_coordinator_chaos::run::{operator, wait_until_serving};
@@ -53,40 +53,40 @@ fn http2(path: &[u8]) -> Vec<u8> {
     bytes
 }
 
-fn http1(said: &Said, path: &str) -> Vec<u8> {
-    let body = said.request.to_string();
+fn http1(sample: &SampleRequest, path: &str) -> Vec<u8> {
+    let body = sample.request.to_string();
     let head =
         format!("POST {path} HTTP/1.1\r\nhost: node-1.picket\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n", body.len());
     [head.into_bytes(), body.into_bytes()].concat()
 }
 
 /// Builds input to send above TLS.
-fn inside(mutator: &mut Mutator, corpus: &[Said]) -> Vec<u8> {
+fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
     let path = *mutator.pick(&["/v1/submit", "/v1/status", "/v1/watch?revision=0&wait_ms=1", "/v1/entries", "/healthz"]);
-    let said = mutator.pick(corpus).clone();
+    let sample = mutator.pick(corpus).clone();
     let other = http1(mutator.pick(corpus), path);
     match mutator.rng.random_range(0..10) {
         0..3 => {
-            let request = http1(&said, path);
+            let request = http1(&sample, path);
             mutator.bytes(&request, &other)
         }
         3..5 => {
-            let request = Said { request: serde_json::from_slice(&mutator.json(&said.request, &said.request)).unwrap_or_default(), ..said };
+            let request = SampleRequest { request: serde_json::from_slice(&mutator.json(&sample.request, &sample.request)).unwrap_or_default(), ..sample };
             http1(&request, path)
         }
         5..8 => {
             let opening = http2(path.as_bytes());
             mutator.bytes(&opening, &other)
         }
-        8 => command_frame(mutator, &said),
+        8 => command_frame(mutator, &sample),
         _ => mutator.garbage(),
     }
 }
 
 /// Builds a command frame, often a mutated one.
-fn command_frame(mutator: &mut Mutator, said: &Said) -> Vec<u8> {
-    let body = if mutator.rng.random_bool(0.3) { mutator.garbage() } else { mutator.json(&said.request, &said.request) };
-    let kind = if mutator.rng.random_bool(0.8) { client::ask::SUBMIT } else { mutator.rng.random() };
+fn command_frame(mutator: &mut Mutator, sample: &SampleRequest) -> Vec<u8> {
+    let body = if mutator.rng.random_bool(0.3) { mutator.garbage() } else { mutator.json(&sample.request, &sample.request) };
+    let kind = if mutator.rng.random_bool(0.8) { client::call_kind::SUBMIT } else { mutator.rng.random() };
     let mut frame = fuzz::frame(mutator.rng.random(), kind, &body);
     if mutator.rng.random_bool(0.2) {
         frame[..4].copy_from_slice(&mutator.rng.random::<u32>().to_le_bytes());
@@ -117,7 +117,7 @@ fn settings_digest() -> String {
 }
 
 /// Sends bytes and waits briefly for an answer.
-async fn say(stream: &mut (impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin), bytes: &[u8]) {
+async fn send(stream: &mut (impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin), bytes: &[u8]) {
     // The node may close the connection at any point.
     if stream.write_all(bytes).await.is_ok() && stream.flush().await.is_ok() {
         let mut answer = [0; 4096];
@@ -128,7 +128,7 @@ async fn say(stream: &mut (impl tokio::io::AsyncRead + tokio::io::AsyncWrite + U
 struct Fuzzer {
     address: String,
     callers: Vec<Arc<rustls::ClientConfig>>,
-    corpus: Vec<Said>,
+    corpus: Vec<SampleRequest>,
     node: u64,
     as_node: Arc<rustls::ClientConfig>,
     settings: String,
@@ -155,7 +155,7 @@ impl Fuzzer {
     }
 
     /// Sends input below TLS.
-    async fn below(&self, mutator: &mut Mutator) {
+    async fn fuzz_below_tls(&self, mutator: &mut Mutator) {
         let Some(mut stream) = self.connect().await else { return };
         let name = ServerName::try_from("node-1.picket").unwrap();
         let mut hello = Vec::new();
@@ -169,11 +169,11 @@ impl Fuzzer {
                 mutator.bytes(&hello, &other)
             }
         };
-        say(&mut stream, &bytes).await;
+        send(&mut stream, &bytes).await;
     }
 
     /// Sends input above TLS, as a random client or as a node.
-    async fn above(&self, mutator: &mut Mutator) {
+    async fn fuzz_above_tls(&self, mutator: &mut Mutator) {
         let Some(stream) = self.connect().await else { return };
         let is_node = mutator.rng.random_bool(0.4);
         let config = if is_node { self.as_node.clone() } else { mutator.pick(&self.callers).clone() };
@@ -185,19 +185,19 @@ impl Fuzzer {
             let bytes = match () {
                 () if is_node => as_node(mutator, &self.settings, self.node),
                 () if speaks_frames => {
-                    let said = mutator.pick(&self.corpus).clone();
-                    command_frame(mutator, &said)
+                    let sample = mutator.pick(&self.corpus).clone();
+                    command_frame(mutator, &sample)
                 }
-                () => inside(mutator, &self.corpus),
+                () => client_input(mutator, &self.corpus),
             };
-            say(&mut stream, &bytes).await;
+            send(&mut stream, &bytes).await;
         }
     }
 }
 
 /// Sends valid requests during the test. Returns how many were served and the longest response
 /// time.
-async fn behave(group: &Group, until: &AtomicBool) -> (u64, Duration) {
+async fn send_valid_requests(group: &Group, until: &AtomicBool) -> (u64, Duration) {
     let client = group.client(&operator(), &group.ids(), ANSWER_DEADLINE.as_millis() as u64).unwrap();
     let (mut served, mut longest) = (0, Duration::ZERO);
     while !until.load(Ordering::Relaxed) {
@@ -212,11 +212,11 @@ async fn behave(group: &Group, until: &AtomicBool) -> (u64, Duration) {
 }
 
 fn resident(group: &Group) -> Vec<u64> {
-    group.ids().into_iter().map(|id| fuzz::resident_mb(group.process(id)).expect("the process lives")).collect()
+    group.ids().into_iter().map(|id| fuzz::resident_mb(group.process(id)).expect("the process is running")).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fuzzed_sockets_crash_no_process_and_keep_nobody_from_being_served() {
+async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     let identities = [Principal::Human("stranger".into()), Principal::Node(NODE)];
     let callers: Vec<_> = [operator(), identities[0].clone()].into();
     let program = Path::new(env!("CARGO_BIN_EXE_picket-coordinator-chaos"));
@@ -242,7 +242,7 @@ async fn fuzzed_sockets_crash_no_process_and_keep_nobody_from_being_served() {
                 let mut mutator = Mutator::new(seed ^ (caller << 48));
                 running.spawn(async move {
                     for n in 0..per_caller {
-                        if n % 3 == 0 { fuzzer.below(&mut mutator).await } else { fuzzer.above(&mut mutator).await }
+                        if n % 3 == 0 { fuzzer.fuzz_below_tls(&mut mutator).await } else { fuzzer.fuzz_above_tls(&mut mutator).await }
                     }
                 });
             }
@@ -258,12 +258,12 @@ async fn fuzzed_sockets_crash_no_process_and_keep_nobody_from_being_served() {
         }
         done.store(true, Ordering::Relaxed);
     };
-    let ((), (served, longest)) = tokio::join!(fuzzing, behave(&group, &done));
-    println!("{served} calls of others served meanwhile, the longest took {:.1} s", longest.as_secs_f64());
+    let ((), (served, longest)) = tokio::join!(fuzzing, send_valid_requests(&group, &done));
+    println!("{served} valid calls served meanwhile, the longest took {:.1} s", longest.as_secs_f64());
     assert!(served > 20, "{served}");
     drop(silent);
     wait_until_serving(&group).await.unwrap();
     group.heal().unwrap();
-    assert_eq!(group.ended_alone, Vec::<String>::new(), "{}", group.said());
+    assert_eq!(group.unexpected_exits, Vec::<String>::new(), "{}", group.log_tails());
     assert_eq!(group.panics(), Vec::<String>::new());
 }

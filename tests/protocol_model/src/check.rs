@@ -11,7 +11,7 @@ const VISITS_MAX: usize = 60_000_000;
 
 /// The result of a complete search.
 #[derive(Clone, Debug)]
-pub struct Exhausted {
+pub struct SearchResult {
     /// Number of distinct states.
     pub states: usize,
     /// Length of the longest shortest path to a state.
@@ -34,14 +34,14 @@ pub struct Counterexample {
 /// # Panics
 /// Panics if the search stopped at its limit, because an incomplete search proves nothing.
 #[must_use]
-pub fn exhaust(setup: Setup) -> Exhausted {
+pub fn exhaust(setup: Setup) -> SearchResult {
     let checker = setup.checker().target_state_count(VISITS_MAX).spawn_bfs().join();
     // The checker also reports that it is done if it stopped at the limit.
     assert!(checker.is_done() && checker.state_count() < VISITS_MAX, "{}: given up after {} visits", setup.name, checker.state_count());
     let discoveries = checker.discoveries();
     let broken = Invariant::ALL.into_iter().find(|i| discoveries.contains_key(i.as_str()));
     let unreached = setup.witnesses.iter().map(|w| w.property().name).filter(|name| !discoveries.contains_key(name)).collect();
-    Exhausted {
+    SearchResult {
         states: checker.unique_state_count(),
         depth: checker.max_depth(),
         broken: broken.and_then(|_| counterexample(setup)),

@@ -277,13 +277,13 @@ pub const OBSERVERS: Setup = Setup {
     ..Setup::BLANK
 };
 
-const ACROSS_LIVES: &[Act] = &[Act::PLAIN, Act { agent: 1, lives: 2, ..Act::PLAIN }];
+const ACROSS_RESTORE: &[Act] = &[Act::PLAIN, Act { agent: 1, restore_epochs: 2, ..Act::PLAIN }];
 
 /// A backup, a later action whose write may be delayed, a restore, and then
 /// the same or another action.
 pub const RESTORE: Setup = Setup {
     name: "restore",
-    acts: ACROSS_LIVES,
+    acts: ACROSS_RESTORE,
     bounds: Bounds { restores: 1, releases: 1, promotions: 1, registrations: 1, ..NONE },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 50_000,
@@ -294,7 +294,7 @@ pub const RESTORE: Setup = Setup {
 /// restore, so its cooldown is running.
 pub const RESTORE_WAIVED: Setup = Setup {
     name: "restore, journals waived",
-    acts: ACROSS_LIVES,
+    acts: ACROSS_RESTORE,
     bounds: Bounds { restores: 1, waivers: true, releases: 1, promotions: 1, registrations: 1, cooldowns: true, grades: true, ..NONE },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 100_000,

@@ -14,7 +14,7 @@ pub mod undo;
 pub mod withdraw;
 
 use crate::id::Id;
-use crate::ledger::Stand;
+use crate::ledger::EntryState;
 use crate::message::Facts;
 use crate::rules::{Rule, Rules};
 use crate::setup::{ACTUATORS, AGENTS, Phase, SCOPES, SINKS, SLOTS};
@@ -33,7 +33,7 @@ pub struct Claim {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
     pub id: Id,
-    pub stand: Stand,
+    pub state: EntryState,
     /// The permit's token.
     pub token: u8,
     /// The stop epoch of the permit.
@@ -41,7 +41,7 @@ pub struct Entry {
     /// The stop epoch of a person's approval.
     pub approval: Option<u8>,
     /// True if the incident had severity 1 or 2 when the permit was issued.
-    pub grave_at_permit: bool,
+    pub severe_at_permit: bool,
     /// True if the workload needed a person's approval when the permit was issued.
     pub guarded_at_permit: bool,
     /// The coordinator time echoed by its evidence.
@@ -101,7 +101,7 @@ impl Gates {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Coordinator {
     /// The restore epoch.
-    pub life: u8,
+    pub restore_epoch: u8,
     /// Number of tokens granted since the last restore.
     pub tokens: u8,
     /// Number of actuator epochs issued.
@@ -123,7 +123,7 @@ pub struct Coordinator {
     /// The phase of each agent.
     pub phases: [Phase; AGENTS],
     /// Actions whose incident has severity 1 or 2, as bits.
-    pub grave: u8,
+    pub severe: u8,
     /// Actions whose workload is known to need a person's approval, as bits.
     pub guarded: u8,
     /// True if the observer cannot tell which other workloads need approval.

@@ -4,7 +4,7 @@ use crate::rules::{Rule, Rules};
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
     /// The restore epoch.
-    pub life: u8,
+    pub restore_epoch: u8,
     /// Its position in the ledger: an action, or the undo of one.
     pub slot: u8,
 }
@@ -14,6 +14,6 @@ impl Id {
     /// restored ledger issues an id twice.
     #[must_use]
     pub fn looks_like(self, other: Self, rules: Rules) -> bool {
-        self.slot == other.slot && (!rules.has(Rule::M13Epochs) || self.life == other.life)
+        self.slot == other.slot && (!rules.has(Rule::M13Epochs) || self.restore_epoch == other.restore_epoch)
     }
 }

@@ -3,7 +3,7 @@
 
 /// An invariant of the protocol.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-#[allow(missing_docs, reason = "`says` states each")]
+#[allow(missing_docs, reason = "`description` states each")]
 pub enum Invariant {
     I1,
     I2,
@@ -51,30 +51,30 @@ impl Invariant {
 
     /// Describes what the model checks.
     #[must_use]
-    pub const fn says(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
-            Self::I1 => "no two acts that may still take effect share a scope, and none takes effect on a scope that has passed on",
+            Self::I1 => "no two actions that may still take effect share a scope, and none takes effect on a scope that has a new holder",
             Self::I2 => "every granted token is above every earlier one of its scope, across a restore too",
-            Self::I3 => "no sink accepts an act's write or a fence with a token below one it has accepted",
-            Self::I4 => "pods reserved or taken down by picket, others' by the newest reading, and cost stay within the budget",
+            Self::I3 => "no sink accepts a write or a fence with a token below one it has accepted",
+            Self::I4 => "the budget covers the action's cost, the pods reserved or taken down by picket, and those of others in the newest reading",
             Self::I5 => "no claim while another of its kind on its service is unresolved or was resolved within the cooldown",
             Self::I6 => {
-                "only transitions of the table; a write lands once, and never after its absence was reported; no effect is invented"
+                "entries follow the transition table; a write lands at most once, and never after it was reported absent; reported effects are real"
             }
-            Self::I7 => "no claim in Observe; none without a live approval in Assist or on a grave incident; no phase by a void consent",
+            Self::I7 => "no claim in Observe; none without a valid approval in Assist or at severity 1 or 2; no promotion with an outdated consent",
             Self::I8 => "no claim without its durable audit record",
             Self::I9 => "an entry is claimed once, with a permit of the current stop and restore epoch, while STOP is not set",
             Self::I10 => {
-                "what settles was graded by the observer in office; a regression is undone or pages, also after a good grade; an undo that \
+                "the current observer graded every settled action; a regression is undone or pages, also after a good grade; an undo that \
                  failed pages"
             }
             Self::I11 => "no claim on evidence or facts that were read longer ago than their time to live",
-            Self::I13 => "no claim without a live approval on a workload that needs a person",
+            Self::I13 => "no claim on a protected workload without a valid approval",
             Self::Stop => {
-                "only a release meant for this STOP lifts it; nothing begins on a consent from before it, no undo that one of its \
-                 pressings withheld; nothing lands once it is shown as done"
+                "only a release meant for this STOP lifts it; earlier approvals start nothing; no undo starts if any STOP since the last \
+                 release blocked undos; no write lands once STOP is shown as complete"
             }
-            Self::Undo => "an undo overwrites only what its parent wrote; after a good grade, only a person has a repair undone",
+            Self::Undo => "an undo overwrites only what its parent wrote; after a good grade, a repair is undone only at an operator's request",
             Self::Withdrawn => "a withdrawn action has no effect; only the current actuator can withdraw a permit",
         }
     }
@@ -82,11 +82,11 @@ impl Invariant {
 
 /// The invariants violated on the path to a state.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Broken(u16);
+pub struct Violations(u16);
 
-impl Broken {
+impl Violations {
     /// Records a violation if `broken` is true.
-    pub const fn note(&mut self, invariant: Invariant, broken: bool) {
+    pub const fn record_if(&mut self, invariant: Invariant, broken: bool) {
         if broken {
             self.0 |= 1 << invariant as u16;
         }

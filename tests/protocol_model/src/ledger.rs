@@ -1,10 +1,10 @@
-//! The ledger's transition table, written from PROTOCOL.md, "Ledger", and not copied from
+//! The ledger's transition table, written from docs/protocol.md, "Ledger", and not copied from
 //! the code that it checks.
 
 /// The state of an entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "docs/protocol.md names them")]
-pub enum Stand {
+pub enum EntryState {
     Denied,
     Shadowed,
     Queued,
@@ -24,7 +24,7 @@ pub enum Stand {
     Cancelled,
 }
 
-impl Stand {
+impl EntryState {
     /// Returns true if the entry is not claimed but may still be.
     #[must_use]
     pub const fn is_before_claim(self) -> bool {
@@ -77,29 +77,29 @@ pub enum Event {
 
 /// Returns the state after `event`, or `None` if the table has no such row.
 #[must_use]
-pub const fn next(from: Stand, event: Event) -> Option<Stand> {
+pub const fn next(from: EntryState, event: Event) -> Option<EntryState> {
     Some(match event {
-        Event::Permit if matches!(from, Stand::Queued | Stand::Approved) => Stand::Permitted,
-        Event::Queue if matches!(from, Stand::Approved) => Stand::Queued,
-        Event::Deny if matches!(from, Stand::Queued | Stand::AwaitingApproval | Stand::Approved) => Stand::Denied,
-        Event::Approve if matches!(from, Stand::AwaitingApproval) => Stand::Approved,
-        Event::NeedApproval if matches!(from, Stand::Queued) => Stand::AwaitingApproval,
-        Event::Expire if from.is_before_claim() => Stand::Expired,
-        Event::Cancel if from.is_before_claim() => Stand::Cancelled,
-        Event::Claim if matches!(from, Stand::Permitted) => Stand::Claimed,
-        Event::Applied if matches!(from, Stand::Claimed) => Stand::Observing,
-        Event::Absent if matches!(from, Stand::Claimed) => Stand::Failed,
-        Event::CannotTell if matches!(from, Stand::Claimed) => Stand::Indeterminate,
-        Event::PartlyLanded if matches!(from, Stand::Claimed) => Stand::Undoing,
-        Event::Graded if matches!(from, Stand::Observing) => Stand::Settled,
-        Event::Inconclusive if matches!(from, Stand::Observing) => Stand::Inconclusive,
-        Event::BeginUndo if matches!(from, Stand::Observing | Stand::Inconclusive | Stand::Indeterminate | Stand::UndoFailed) => {
-            Stand::Undoing
+        Event::Permit if matches!(from, EntryState::Queued | EntryState::Approved) => EntryState::Permitted,
+        Event::Queue if matches!(from, EntryState::Approved) => EntryState::Queued,
+        Event::Deny if matches!(from, EntryState::Queued | EntryState::AwaitingApproval | EntryState::Approved) => EntryState::Denied,
+        Event::Approve if matches!(from, EntryState::AwaitingApproval) => EntryState::Approved,
+        Event::NeedApproval if matches!(from, EntryState::Queued) => EntryState::AwaitingApproval,
+        Event::Expire if from.is_before_claim() => EntryState::Expired,
+        Event::Cancel if from.is_before_claim() => EntryState::Cancelled,
+        Event::Claim if matches!(from, EntryState::Permitted) => EntryState::Claimed,
+        Event::Applied if matches!(from, EntryState::Claimed) => EntryState::Observing,
+        Event::Absent if matches!(from, EntryState::Claimed) => EntryState::Failed,
+        Event::CannotTell if matches!(from, EntryState::Claimed) => EntryState::Indeterminate,
+        Event::PartlyLanded if matches!(from, EntryState::Claimed) => EntryState::Undoing,
+        Event::Graded if matches!(from, EntryState::Observing) => EntryState::Settled,
+        Event::Inconclusive if matches!(from, EntryState::Observing) => EntryState::Inconclusive,
+        Event::BeginUndo if matches!(from, EntryState::Observing | EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed) => {
+            EntryState::Undoing
         }
-        Event::ChildApplied if matches!(from, Stand::Undoing) => Stand::RolledBack,
-        Event::ChildEnded if matches!(from, Stand::Undoing) => Stand::UndoFailed,
-        Event::ResolveSettled if matches!(from, Stand::Indeterminate | Stand::UndoFailed) => Stand::Settled,
-        Event::ResolveFailed if matches!(from, Stand::Indeterminate | Stand::UndoFailed) => Stand::Failed,
+        Event::ChildApplied if matches!(from, EntryState::Undoing) => EntryState::RolledBack,
+        Event::ChildEnded if matches!(from, EntryState::Undoing) => EntryState::UndoFailed,
+        Event::ResolveSettled if matches!(from, EntryState::Indeterminate | EntryState::UndoFailed) => EntryState::Settled,
+        Event::ResolveFailed if matches!(from, EntryState::Indeterminate | EntryState::UndoFailed) => EntryState::Failed,
         _ => return None,
     })
 }

@@ -1,4 +1,4 @@
-//! An explicit-state model of the act protocol (PROTOCOL.md), searched completely with stateright.
+//! An explicit-state model of the action protocol (docs/protocol.md), searched completely with stateright.
 //!
 //! It is written from the protocol and shares no code with the implementation, so a mistake in one
 //! is unlikely to be repeated in the other. Each process is a few lines of state. Each step is one
@@ -25,9 +25,7 @@
 //! | other automation | takes a lease and writes with its token, possibly after the lease has expired |
 //! | time | any deadline may pass at any moment, and any write may start late (nothing relies on an actuator's clock); ages are counted in a few ticks |
 //!
-//! The model covers more than the first model described in PROTOCOL.md: preemption, two scopes,
-//! actions with two writes, observer failover, lease expiry, budget with pods that come back late,
-//! restore with journals, and approvals that arrive after a STOP.
+//! The model also covers preemption, two scopes, actions with two writes, observer failover, lease expiry, budget with pods that come back late, restore with journals, and approvals that arrive after a STOP.
 //!
 //! # Bounds
 //!
@@ -43,7 +41,7 @@
 //! # Invariants
 //!
 //! I1-I11 and I13 have the numbers of `picket_core::invariants`; STOP, UNDO and WITHDRAWN have none.
-//! [`invariant::Invariant::says`] describes what is checked for each. They are checked against the
+//! [`invariant::Invariant::description`] describes what is checked for each. They are checked against the
 //! ground truth ([`truth`]), not against what a process believes. I12 (no model's value is used
 //! unvalidated) is left out, because it is about content, not about the order of steps. Of I8, the
 //! order "record, then claim" is modelled, but not the hash chain.
@@ -68,7 +66,7 @@
 //!
 //! # Switches
 //!
-//! Each sentence marked M1 to M14 in PROTOCOL.md is a [`rules::Rule`], and so are some rules
+//! Each sentence marked M1 to M14 in docs/protocol.md is a [`rules::Rule`], and so are some rules
 //! without a mark. With all rules on, no invariant is violated. With a rule turned off, the same
 //! bounds contain a violation, and the table shows the length of the shortest path to it. If
 //! another rule masks the effect, both are turned off; turning off only one of them violates

@@ -10,8 +10,8 @@ use std::time::Instant;
 
 const USAGE: &str = "usage: picket-protocol-model [--all | --only NAME | --show RULE]
   (nothing)    the configurations of the tests, and every switch
-  --all        the wide configurations as well: minutes, and a gigabyte
-  --only NAME  one configuration, of the wide ones too
+  --all        the wide configurations as well (takes minutes and a gigabyte of memory)
+  --only NAME  one configuration, which may be a wide one
   --show RULE  the counterexample without that rule, step by step";
 
 fn main() -> ExitCode {
@@ -21,7 +21,7 @@ fn main() -> ExitCode {
         ["--all"] => ExitCode::from(u8::from(search(configurations::ALL.iter().chain(wide::ALL)) | turn_off())),
         ["--only", name] if known().any(|s| s.name == name) => ExitCode::from(u8::from(search(known().filter(|s| s.name == name)))),
         ["--only", name] => {
-            eprintln!("no configuration is called {name}: {}", known().map(|s| s.name).collect::<Vec<_>>().join("; "));
+            eprintln!("unknown configuration {name}; choose from: {}", known().map(|s| s.name).collect::<Vec<_>>().join("; "));
             ExitCode::from(2)
         }
         ["--show", rule] => show(rule),
@@ -69,17 +69,17 @@ fn turn_off() -> bool {
 fn show(name: &str) -> ExitCode {
     let Some(rule) = Rule::ALL.into_iter().find(|r| format!("{r:?}") == name) else {
         let known: Vec<_> = Rule::ALL.iter().map(|r| format!("{r:?}")).collect();
-        eprintln!("no rule is called {name}: {}", known.join(", "));
+        eprintln!("unknown rule {name}; choose from: {}", known.join(", "));
         return ExitCode::from(2);
     };
     for switch in switches::ALL.iter().filter(|s| s.rule == rule) {
         println!("without {rule:?} {:?}, in `{}`:", switch.masked_by, switch.setup.name);
         let Some(found) = counterexample(switch.off()) else {
-            println!("  nothing breaks");
+            println!("  no invariant is violated");
             continue;
         };
         found.steps.iter().enumerate().for_each(|(i, step)| println!("  {:>2} {step:?}", i + 1));
-        println!("  breaks {}: {}", found.breaks.as_str(), found.breaks.says());
+        println!("  breaks {}: {}", found.breaks.as_str(), found.breaks.description());
     }
     ExitCode::SUCCESS
 }

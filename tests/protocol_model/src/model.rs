@@ -3,7 +3,7 @@
 use crate::actuator::{claiming, proving, writing};
 use crate::coordinator::entries::step;
 use crate::coordinator::{admission, authority, claim, grade, report, restore, stop, undo, withdraw};
-use crate::ledger::{Event, Stand};
+use crate::ledger::{Event, EntryState};
 use crate::message::{Grade, Message};
 use crate::rules::Rule;
 use crate::setup::{ACTS, ACTUATORS, OBSERVERS, Phase, SCOPES, SLOTS, Setup, is_undo};
@@ -46,7 +46,7 @@ impl Model for Setup {
         if !self.apply(&mut s, action) {
             return None;
         }
-        properties::judge_state(self, &mut s);
+        properties::check_state(self, &mut s);
         // Ignore steps that change nothing.
         (s != *before).then_some(s)
     }
@@ -68,30 +68,30 @@ impl Setup {
                 }
                 continue;
             };
-            match entry.stand {
-                Stand::AwaitingApproval => steps.push(Step::SayYes(slot)),
-                Stand::Approved | Stand::Queued => steps.push(Step::GoOn(slot)),
-                Stand::Permitted => {
+            match entry.state {
+                EntryState::AwaitingApproval => steps.push(Step::SayYes(slot)),
+                EntryState::Approved | EntryState::Queued => steps.push(Step::GoOn(slot)),
+                EntryState::Permitted => {
                     steps.extend((0..ACTUATORS as u8).map(|a| Step::Prepare(a, slot)));
                     steps.push(Step::Preempt(slot));
                 }
-                Stand::Claimed => {
+                EntryState::Claimed => {
                     steps.push(Step::Preempt(slot));
                     if self.bounds.deadlines {
                         steps.push(Step::DeadlinePasses(slot));
                     }
                 }
-                Stand::Observing | Stand::Inconclusive => self.steps_of_grading(slot, steps),
-                Stand::Settled if self.bounds.late && !is_undo(slot) => self.steps_after_the_grade(slot, steps),
+                EntryState::Observing | EntryState::Inconclusive => self.steps_of_grading(slot, steps),
+                EntryState::Settled if self.bounds.late && !is_undo(slot) => self.steps_after_the_grade(slot, steps),
                 _ => {}
             }
-            if matches!(entry.stand, Stand::Indeterminate | Stand::UndoFailed) && s.spent.resolves < self.bounds.resolves {
+            if matches!(entry.state, EntryState::Indeterminate | EntryState::UndoFailed) && s.counts.resolves < self.bounds.resolves {
                 steps.extend([Step::Resolve(slot, true), Step::Resolve(slot, false)]);
             }
-            if entry.stand.is_before_claim() && self.bounds.expiry {
+            if entry.state.is_before_claim() && self.bounds.expiry {
                 steps.push(Step::Expire(slot));
             }
-            if s.spent.withdrawals < self.bounds.withdrawals {
+            if s.counts.withdrawals < self.bounds.withdrawals {
                 steps.push(Step::AgentWithdraws(slot));
                 steps.extend((0..ACTUATORS as u8).map(|a| Step::ActuatorWithdraws(a, slot)));
             }
@@ -147,16 +147,16 @@ impl Setup {
     }
 
     fn steps_of_persons(&self, s: &State, steps: &mut Vec<Step>) {
-        if s.spent.stops < self.bounds.stops {
+        if s.counts.stops < self.bounds.stops {
             steps.push(Step::Stop(false));
             if self.bounds.keeping_stops {
                 steps.push(Step::Stop(true));
             }
         }
-        if s.spent.releases < self.bounds.releases && s.coordinator.stopped {
+        if s.counts.releases < self.bounds.releases && s.coordinator.stopped {
             steps.push(Step::SendRelease);
         }
-        if s.spent.promotions < self.bounds.promotions {
+        if s.counts.promotions < self.bounds.promotions {
             steps.extend([Step::SendPromotion(0), Step::SendPromotion(1)]);
         }
     }
@@ -211,7 +211,7 @@ impl Setup {
     }
 
     fn steps_of_restore(&self, s: &State, steps: &mut Vec<Step>) {
-        if s.spent.restores < self.bounds.restores {
+        if s.counts.restores < self.bounds.restores {
             steps.push(if s.backup.is_none() { Step::Backup } else { Step::Restore });
         }
         if s.coordinator.gates.is_some() {
@@ -226,14 +226,14 @@ impl Setup {
     fn apply(&self, s: &mut State, action: Step) -> bool {
         match action {
             Step::Deliver(message, answer) => self.deliver(s, message, answer == Answer::Heard),
-            Step::LookAtEvidence(slot) => world::look_at_evidence(self, s, slot),
+            Step::LookAtEvidence(slot) => world::read_evidence(self, s, slot),
             Step::Propose(slot) => admission::propose(self, s, slot),
-            Step::SayYes(slot) => self.say_yes(s, slot),
-            Step::GoOn(slot) => admission::go_on(self, s, slot),
+            Step::SayYes(slot) => self.send_approval(s, slot),
+            Step::GoOn(slot) => admission::advance(self, s, slot),
             Step::Expire(slot) => step(self, s, slot, Event::Expire),
             Step::Preempt(slot) => admission::preempt(self, s, slot),
             Step::BecomeGrave(slot) => {
-                s.coordinator.grave |= 1 << slot;
+                s.coordinator.severe |= 1 << slot;
                 true
             }
             Step::BecomeGuarded(slot) => world::become_guarded(s, slot),
@@ -255,22 +255,22 @@ impl Setup {
             Step::SendGrade(observer, slot, grade) => self.send_grade(s, observer as usize, slot, grade),
             Step::WindowOver(slot) => grade::window_over(self, s, slot),
             Step::Resolve(slot, settled) => {
-                s.spent.resolves += 1;
+                s.counts.resolves += 1;
                 report::resolve(self, s, slot, settled)
             }
-            Step::AskUndo(slot) => self.ask_undo(s, slot),
+            Step::AskUndo(slot) => self.request_undo(s, slot),
             Step::AgentWithdraws(slot) => self.send_withdrawal(s, slot, None),
             Step::ActuatorWithdraws(actuator, slot) => {
                 let known = s.actuators[actuator as usize];
                 known.epoch != 0 && known.job.is_none() && self.send_withdrawal(s, slot, Some(known.epoch))
             }
             Step::Stop(keep_undos) => {
-                s.spent.stops += 1;
+                s.counts.stops += 1;
                 stop::stop(self, s, keep_undos);
                 true
             }
             Step::SendRelease => {
-                s.spent.releases += 1;
+                s.counts.releases += 1;
                 s.network.send(Message::Release { stop_epoch: s.coordinator.stop_epoch });
                 true
             }
@@ -305,7 +305,7 @@ impl Setup {
                 true
             }
             Step::Restore => {
-                s.spent.restores += 1;
+                s.counts.restores += 1;
                 restore::restore(self, s)
             }
             Step::RestoreFence(sink) => restore::fence(self, s, sink as usize),
@@ -320,8 +320,8 @@ impl Setup {
         match message {
             Message::Claim { id, epoch, token, before } => claim::claim(self, s, id, epoch, token, before),
             Message::Write { id, write, sink, token, precondition, content } => {
-                let travelling = writing::Travelling { id, write, sink, token, precondition, content };
-                writing::deliver(self, s, travelling, answered)
+                let in_flight = writing::InFlightWrite { id, write, sink, token, precondition, content };
+                writing::deliver(self, s, in_flight, answered)
             }
             Message::Fence { id, sink, token, precondition } => proving::deliver(self, s, id, sink, token, precondition, answered),
             Message::Report { id, epoch, verdict } => report::report(self, s, id, epoch, verdict),
@@ -336,22 +336,22 @@ impl Setup {
         }
     }
 
-    fn say_yes(&self, s: &mut State, slot: u8) -> bool {
+    fn send_approval(&self, s: &mut State, slot: u8) -> bool {
         let Some(entry) = s.coordinator.entries[slot as usize] else { return false };
         s.network.send(Message::Approve { id: entry.id, stop_epoch: s.coordinator.stop_epoch });
         true
     }
 
-    fn ask_undo(&self, s: &mut State, slot: u8) -> bool {
-        let Some(entry) = s.coordinator.entries[slot as usize].filter(|_| s.spent.undos < self.bounds.undos) else { return false };
-        s.spent.undos += 1;
+    fn request_undo(&self, s: &mut State, slot: u8) -> bool {
+        let Some(entry) = s.coordinator.entries[slot as usize].filter(|_| s.counts.undos < self.bounds.undos) else { return false };
+        s.counts.undos += 1;
         s.network.send(Message::Undo { id: entry.id, stop_epoch: s.coordinator.stop_epoch });
         true
     }
 
     fn send_withdrawal(&self, s: &mut State, slot: u8, epoch: Option<u8>) -> bool {
-        let Some(entry) = s.coordinator.entries[slot as usize].filter(|e| e.stand.is_before_claim()) else { return false };
-        s.spent.withdrawals += 1;
+        let Some(entry) = s.coordinator.entries[slot as usize].filter(|e| e.state.is_before_claim()) else { return false };
+        s.counts.withdrawals += 1;
         s.network.send(Message::Withdraw { id: entry.id, epoch });
         true
     }
@@ -363,10 +363,10 @@ impl Setup {
 
     fn send_grade(&self, s: &mut State, observer: usize, slot: u8, found: Grade) -> bool {
         let epoch = s.observers[observer].epoch;
-        if epoch == 0 || s.spent.grade_messages == self.bounds.grade_messages {
+        if epoch == 0 || s.counts.grade_messages == self.bounds.grade_messages {
             return false;
         }
-        s.spent.grade_messages += 1;
+        s.counts.grade_messages += 1;
         let Some(entry) = s.coordinator.entries[slot as usize] else { return false };
         s.network.send(Message::Grade { id: entry.id, epoch, grade: found });
         true
@@ -381,7 +381,7 @@ impl Setup {
         if !self.acts.iter().take(ACTS).any(|a| a.agent == agent) {
             return false;
         }
-        s.spent.promotions += 1;
+        s.counts.promotions += 1;
         s.network.send(Message::Promote { agent, to, stop_epoch: s.coordinator.stop_epoch });
         true
     }

@@ -3,7 +3,7 @@
 
 /// What the coordinator returned before the observer reads the cluster.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Begun {
+pub struct PendingReading {
     /// Coordinator time.
     pub echo: u8,
     /// Number of budget releases.
@@ -20,5 +20,5 @@ pub struct Observer {
     /// Number of completed readings.
     pub seq: u8,
     /// The reading in progress.
-    pub begun: Option<Begun>,
+    pub begun: Option<PendingReading>,
 }

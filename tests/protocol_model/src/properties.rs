@@ -1,10 +1,10 @@
 //! The invariants and witnesses as properties for the checker. Most invariants are checked in the
 //! step that could violate them, and two after every step.
 
-use crate::actuator::writing::judge_scopes;
+use crate::actuator::writing::check_scopes;
 use crate::coordinator::Entry;
 use crate::invariant::Invariant;
-use crate::ledger::Stand;
+use crate::ledger::EntryState;
 use crate::setup::{SLOTS, Setup, undo_of};
 use crate::state::State;
 use stateright::Property;
@@ -24,31 +24,31 @@ pub fn all(setup: &Setup) -> Vec<Property<Setup>> {
 }
 
 /// Checks the invariants that depend on the whole state.
-pub fn judge_state(setup: &Setup, s: &mut State) {
-    judge_scopes(setup, s);
-    let broken = s.coordinator.entries.iter().flatten().any(|e| is_left_alone(s, e));
-    s.broken.note(Invariant::I10, broken);
+pub fn check_state(setup: &Setup, s: &mut State) {
+    check_scopes(setup, s);
+    let broken = s.coordinator.entries.iter().flatten().any(|e| lacks_follow_up(s, e));
+    s.broken.record_if(Invariant::I10, broken);
 }
 
 /// Checks I10: returns true if an action took effect, but neither Picket nor a
 /// person follows up on it.
-fn is_left_alone(s: &State, entry: &Entry) -> bool {
+fn lacks_follow_up(s: &State, entry: &Entry) -> bool {
     let child = || {
         let place = undo_of(entry.id.slot) as usize;
         if place < SLOTS { s.coordinator.entries[place] } else { None }
     };
     let harm = entry.regressed && !entry.resolved;
-    match entry.stand {
-        Stand::Settled => {
+    match entry.state {
+        EntryState::Settled => {
             !entry.resolved && !entry.pages && (!entry.graded || (entry.regressed && child().is_none_or(ended_without_effect)))
         }
-        Stand::Undoing => child().is_none_or(|c| !c.stand.is_before_claim() && c.stand != Stand::Claimed),
-        Stand::RolledBack => child().is_none_or(|c| s.truth.landed[c.id.life as usize][c.id.slot as usize] == 0 && !c.by_content),
-        Stand::UndoFailed | Stand::Inconclusive => false,
+        EntryState::Undoing => child().is_none_or(|c| !c.state.is_before_claim() && c.state != EntryState::Claimed),
+        EntryState::RolledBack => child().is_none_or(|c| s.truth.landed[c.id.restore_epoch as usize][c.id.slot as usize] == 0 && !c.by_content),
+        EntryState::UndoFailed | EntryState::Inconclusive => false,
         _ => harm,
     }
 }
 
 const fn ended_without_effect(undo: Entry) -> bool {
-    matches!(undo.stand, Stand::Denied | Stand::Expired | Stand::Cancelled | Stand::Failed)
+    matches!(undo.state, EntryState::Denied | EntryState::Expired | EntryState::Cancelled | EntryState::Failed)
 }

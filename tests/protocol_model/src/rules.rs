@@ -1,6 +1,6 @@
 //! The rules of the protocol. Each can be turned off.
 
-/// A sentence of PROTOCOL.md. M1-M14 are the marks used there. If two sentences share a mark,
+/// A sentence of docs/protocol.md. M1-M14 are the marks used there. If two sentences share a mark,
 /// each has its own switch.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Rule {

@@ -16,7 +16,7 @@ pub const ACTUATORS: usize = 2;
 pub const OBSERVERS: usize = 2;
 pub const AGENTS: usize = 2;
 /// Number of restore epochs: before and after a restore.
-pub const LIVES: usize = 2;
+pub const RESTORE_EPOCHS: usize = 2;
 
 /// An agent's phase.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,7 +39,7 @@ pub struct Act {
     /// Number of pods that it takes down.
     pub cost: u8,
     /// True if the incident has severity 1 or 2 from the start.
-    pub grave: bool,
+    pub severe: bool,
     /// 0 is the highest priority.
     pub priority: u8,
     /// Identifies the kind of action and the service. Actions of one group share a cooldown.
@@ -49,13 +49,13 @@ pub struct Act {
     /// True if it only saves costs, so that it did not end a fault.
     pub saving: bool,
     /// The restore epochs in which it can be proposed, as bits.
-    pub lives: u8,
+    pub restore_epochs: u8,
 }
 
 impl Act {
     /// One write to target 0 under scope 0, without cost.
     pub const PLAIN: Self =
-        Self { agent: 0, scopes: 1, writes: &[0], cost: 0, grave: false, priority: 2, group: 0, reversible: true, saving: false, lives: 3 };
+        Self { agent: 0, scopes: 1, writes: &[0], cost: 0, severe: false, priority: 2, group: 0, reversible: true, saving: false, restore_epochs: 3 };
 }
 
 /// How often each event may happen. With 0 or `false`, it does not happen in this configuration.

@@ -2,7 +2,7 @@
 
 use crate::actuator::Actuator;
 use crate::coordinator::Coordinator;
-use crate::invariant::Broken;
+use crate::invariant::Violations;
 use crate::message::Network;
 use crate::observer::Observer;
 use crate::setup::{ACTS, ACTUATORS, OBSERVERS, SINKS, SLOTS, Setup};
@@ -12,7 +12,7 @@ use crate::truth::Truth;
 /// How often each bounded event has happened.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[allow(missing_docs, reason = "named as the bounds are")]
-pub struct Spent {
+pub struct EventCounts {
     pub crashes: u8,
     pub registrations: u8,
     pub foreign_writes: u8,
@@ -44,9 +44,9 @@ pub struct State {
     pub sinks: [Sink; SINKS],
     pub network: Network,
     pub truth: Truth,
-    pub spent: Spent,
+    pub counts: EventCounts,
     /// The invariants violated so far.
-    pub broken: Broken,
+    pub broken: Violations,
 }
 
 impl State {
@@ -54,14 +54,14 @@ impl State {
     /// there are no proposals.
     #[must_use]
     pub fn start(setup: &Setup) -> Self {
-        let grave = (0..setup.acts.len()).filter(|a| setup.acts[*a].grave).fold(0, |bits, a| bits | 1 << a);
+        let severe = (0..setup.acts.len()).filter(|a| setup.acts[*a].severe).fold(0, |bits, a| bits | 1 << a);
         let mut actuators = [Actuator::default(); ACTUATORS];
         actuators[0].epoch = 1;
         let mut observers = [Observer::default(); OBSERVERS];
         observers[0].epoch = 1;
         Self {
             coordinator: Coordinator {
-                life: 0,
+                restore_epoch: 0,
                 tokens: 0,
                 actuator_epochs: 1,
                 actuator_epoch: 1,
@@ -72,7 +72,7 @@ impl State {
                 keep_undos: false,
                 stop_epoch: 0,
                 phases: setup.phases,
-                grave,
+                severe,
                 guarded: 0,
                 blind: false,
                 clock: 0,
@@ -88,8 +88,8 @@ impl State {
             sinks: [Sink::default(); SINKS],
             network: Network::default(),
             truth: Truth::START,
-            spent: Spent::default(),
-            broken: Broken::default(),
+            counts: EventCounts::default(),
+            broken: Violations::default(),
         }
     }
 }

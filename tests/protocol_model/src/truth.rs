@@ -1,21 +1,21 @@
 //! The ground truth, which no process can see. The invariants are checked against it.
 
-use crate::setup::{AGENTS, LIVES, SCOPES, SINKS, SLOTS};
+use crate::setup::{AGENTS, RESTORE_EPOCHS, SCOPES, SINKS, SLOTS};
 
 /// The history and the state of the environment. Fields about entries are indexed by
 /// restore epoch, then by slot.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Truth {
     /// Writes that landed, as bits.
-    pub landed: [[u8; SLOTS]; LIVES],
+    pub landed: [[u8; SLOTS]; RESTORE_EPOCHS],
     /// Writes that were reported as absent, as bits.
-    pub absent: [[u8; SLOTS]; LIVES],
+    pub absent: [[u8; SLOTS]; RESTORE_EPOCHS],
     /// Entries that were withdrawn, as bits.
-    pub withdrawn: [u8; LIVES],
+    pub withdrawn: [u8; RESTORE_EPOCHS],
     /// The epoch of the actuator whose claim was granted; 0 for none.
-    pub claimed_by: [[u8; SLOTS]; LIVES],
+    pub claimed_by: [[u8; SLOTS]; RESTORE_EPOCHS],
     /// Entries with a durable audit record, as bits.
-    pub audited: [u8; LIVES],
+    pub audited: [u8; RESTORE_EPOCHS],
     /// The newest token of each scope.
     pub granted: [u8; SCOPES],
     /// The highest token that each target has accepted.
@@ -39,11 +39,11 @@ pub struct Truth {
 impl Truth {
     /// The initial state.
     pub const START: Self = Self {
-        landed: [[0; SLOTS]; LIVES],
-        absent: [[0; SLOTS]; LIVES],
-        withdrawn: [0; LIVES],
-        claimed_by: [[0; SLOTS]; LIVES],
-        audited: [0; LIVES],
+        landed: [[0; SLOTS]; RESTORE_EPOCHS],
+        absent: [[0; SLOTS]; RESTORE_EPOCHS],
+        withdrawn: [0; RESTORE_EPOCHS],
+        claimed_by: [[0; SLOTS]; RESTORE_EPOCHS],
+        audited: [0; RESTORE_EPOCHS],
         granted: [0; SCOPES],
         accepted: [0; SINKS],
         cooling: 0,

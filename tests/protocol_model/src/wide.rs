@@ -9,7 +9,7 @@ const SAME_TARGET: &[Act] = &[Act::PLAIN, Act { agent: 1, group: 1, ..Act::PLAIN
 
 /// Two actions on one target, combined with failover, other writers, timeouts,
 /// resolutions, regressions and undos.
-pub const LIFE: Setup = Setup {
+pub const ONE_TARGET: Setup = Setup {
     name: "wide: one target",
     acts: SAME_TARGET,
     bounds: Bounds { registrations: 1, foreign_writes: 1, deadlines: true, resolves: 1, grades: true, regressions: true, undos: 1, ..NONE },
@@ -93,11 +93,11 @@ pub const WRITES: Setup = Setup {
 /// A restore, combined with timeouts, other writers and resolutions.
 pub const RESTORED: Setup = Setup {
     name: "wide: restore",
-    acts: &[Act::PLAIN, Act { agent: 1, lives: 2, ..Act::PLAIN }],
+    acts: &[Act::PLAIN, Act { agent: 1, restore_epochs: 2, ..Act::PLAIN }],
     bounds: Bounds { restores: 1, releases: 1, promotions: 1, registrations: 1, foreign_writes: 1, deadlines: true, resolves: 1, ..NONE },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 800_000,
     ..Setup::BLANK
 };
 
-pub const ALL: &[Setup] = &[LIFE, STOPPED, BUDGET, FACTS, SCOPES, WRITES, RESTORED];
+pub const ALL: &[Setup] = &[ONE_TARGET, STOPPED, BUDGET, FACTS, SCOPES, WRITES, RESTORED];

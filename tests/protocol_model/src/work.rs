@@ -41,7 +41,7 @@ pub fn after_value(setup: &Setup, s: &State, parent: u8, sink: u8) -> Option<u8>
 
 /// What the targets show about an entry's writes.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct WriteEvidence {
     /// Writes that landed, as bits.
     pub landed: u8,
     /// True if a write was recognised only by the target's content.
@@ -53,8 +53,8 @@ pub struct Seen {
 /// Reads all targets of an entry. The stamp, or content that equals the write's,
 /// shows that a write landed.
 #[must_use]
-pub fn look(setup: &Setup, s: &State, id: Id) -> Seen {
-    let mut seen = Seen { landed: 0, by_content: false, missing: None };
+pub fn read_targets(setup: &Setup, s: &State, id: Id) -> WriteEvidence {
+    let mut seen = WriteEvidence { landed: 0, by_content: false, missing: None };
     let writes = writes_of(setup, s, id.slot);
     for (index, write) in writes.clone().enumerate() {
         let target = s.sinks[write.sink as usize];

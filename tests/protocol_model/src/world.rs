@@ -4,17 +4,17 @@ use crate::coordinator::entries::{next_token, take};
 use crate::coordinator::{Holder, authority};
 use crate::invariant::Invariant;
 use crate::message::{Facts, Message};
-use crate::observer::Begun;
+use crate::observer::PendingReading;
 use crate::rules::Rule;
 use crate::setup::{FOREIGN, Setup, value};
 use crate::state::State;
 
 /// Another writer changes a target.
 pub fn foreign_write(setup: &Setup, s: &mut State, sink: usize, equal: bool) -> bool {
-    if s.spent.foreign_writes == setup.bounds.foreign_writes || (equal && !setup.bounds.foreign_equal) {
+    if s.counts.foreign_writes == setup.bounds.foreign_writes || (equal && !setup.bounds.foreign_equal) {
         return false;
     }
-    s.spent.foreign_writes += 1;
+    s.counts.foreign_writes += 1;
     let last = setup.acts[0].writes.len() as u8 - 1;
     s.sinks[sink].written_by_others(if equal { value(0, last) } else { FOREIGN });
     true
@@ -22,20 +22,20 @@ pub fn foreign_write(setup: &Setup, s: &mut State, sink: usize, equal: bool) -> 
 
 /// A status update changes only a target's version.
 pub fn status_write(setup: &Setup, s: &mut State, sink: usize) -> bool {
-    if s.spent.status_writes == setup.bounds.status_writes {
+    if s.counts.status_writes == setup.bounds.status_writes {
         return false;
     }
-    s.spent.status_writes += 1;
+    s.counts.status_writes += 1;
     s.sinks[sink].version += 1;
     true
 }
 
 /// Other automation takes a lease and sends a write with its token, without a version condition.
 pub fn other_takes(setup: &Setup, s: &mut State, scope: usize) -> bool {
-    if s.spent.other_leases == setup.bounds.other_leases || s.coordinator.leases[scope].is_some() || s.coordinator.gates.is_some() {
+    if s.counts.other_leases == setup.bounds.other_leases || s.coordinator.leases[scope].is_some() || s.coordinator.gates.is_some() {
         return false;
     }
-    s.spent.other_leases += 1;
+    s.counts.other_leases += 1;
     let token = next_token(setup, s);
     take(s, scope, Holder::Other(token), token);
     s.network.send(Message::OtherWrite { sink: scope as u8, token });
@@ -48,7 +48,7 @@ pub fn other_write(setup: &Setup, s: &mut State, sink: u8, token: u8) -> bool {
     if !target.accepts(setup.rules, token, target.version) || target.content == FOREIGN {
         return false;
     }
-    s.broken.note(Invariant::I3, token < s.truth.accepted[sink as usize]);
+    s.broken.record_if(Invariant::I3, token < s.truth.accepted[sink as usize]);
     target.written_by_others(FOREIGN);
     target.token = token;
     s.truth.accepted[sink as usize] = s.truth.accepted[sink as usize].max(token);
@@ -60,7 +60,7 @@ pub fn lease_expires(setup: &Setup, s: &mut State, scope: usize) -> bool {
     let ends = match s.coordinator.leases[scope] {
         Some(Holder::Other(_)) => true,
         Some(Holder::Entry(slot)) => {
-            let claimed = s.coordinator.entries[slot as usize].is_some_and(|e| e.stand.is_unresolved());
+            let claimed = s.coordinator.entries[slot as usize].is_some_and(|e| e.state.is_unresolved());
             claimed && !setup.rules.has(Rule::LeaseCoversClaim)
         }
         None => false,
@@ -81,7 +81,7 @@ pub const fn tick(setup: &Setup, s: &mut State) -> bool {
 }
 
 /// An agent reads its evidence. It asks for the coordinator time first.
-pub fn look_at_evidence(setup: &Setup, s: &mut State, slot: u8) -> bool {
+pub fn read_evidence(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let place = slot as usize;
     if setup.bounds.ticks == 0 || s.evidence[place].is_some() || s.coordinator.entries[place].is_some() {
         return false;
@@ -92,10 +92,10 @@ pub fn look_at_evidence(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 /// An observer registers.
 pub fn register_observer(setup: &Setup, s: &mut State, observer: usize) -> bool {
-    if s.spent.observer_registrations == setup.bounds.observer_registrations || s.observers[observer].epoch != 0 {
+    if s.counts.observer_registrations == setup.bounds.observer_registrations || s.observers[observer].epoch != 0 {
         return false;
     }
-    s.spent.observer_registrations += 1;
+    s.counts.observer_registrations += 1;
     s.observers[observer].epoch = authority::register_observer(s);
     true
 }
@@ -103,12 +103,12 @@ pub fn register_observer(setup: &Setup, s: &mut State, observer: usize) -> bool 
 /// An observer asks the coordinator for the time and the entries with a reservation.
 pub fn begin_reading(setup: &Setup, s: &mut State, observer: usize) -> bool {
     let known = s.observers[observer];
-    if s.spent.readings == setup.bounds.readings || known.epoch == 0 || known.begun.is_some() {
+    if s.counts.readings == setup.bounds.readings || known.epoch == 0 || known.begun.is_some() {
         return false;
     }
-    s.spent.readings += 1;
+    s.counts.readings += 1;
     let reserved = crate::coordinator::limits::reserved(setup, s);
-    s.observers[observer].begun = Some(Begun { echo: s.coordinator.clock, releases: s.coordinator.releases, reserved });
+    s.observers[observer].begun = Some(PendingReading { echo: s.coordinator.clock, releases: s.coordinator.releases, reserved });
     true
 }
 
@@ -134,10 +134,10 @@ pub fn read(setup: &Setup, s: &mut State, observer: usize) -> bool {
 
 /// Others take a pod down.
 pub fn disrupt(setup: &Setup, s: &mut State) -> bool {
-    if s.spent.foreign_disruptions == setup.bounds.foreign_disruptions {
+    if s.counts.foreign_disruptions == setup.bounds.foreign_disruptions {
         return false;
     }
-    s.spent.foreign_disruptions += 1;
+    s.counts.foreign_disruptions += 1;
     s.truth.foreign_down += 1;
     true
 }

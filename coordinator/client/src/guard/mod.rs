@@ -56,7 +56,7 @@ pub enum Loss {
 }
 
 #[derive(Clone, Debug)]
-struct Standing {
+struct LeaseState {
     tenure: Tenure,
     lost: Option<Loss>,
 }
@@ -73,7 +73,7 @@ struct Standing {
 pub struct LeaseGuard {
     client: CoordinatorClient,
     tokens: BTreeMap<Scope, FencingToken>,
-    standing: watch::Receiver<Standing>,
+    state: watch::Receiver<LeaseState>,
     stop: CancellationToken,
     renewing: JoinHandle<()>,
     released: bool,
@@ -91,7 +91,7 @@ impl LeaseGuard {
         check(&options)?;
         let sent = Instant::now();
         let command = Command::AcquireLease { scopes: options.scopes.clone(), ttl_ms: options.ttl_ms };
-        let (tokens, granted) = leased(client.submit_once(command).await?)?;
+        let (tokens, granted) = parse_grant(client.submit_once(command).await?)?;
         Self::hold(client, &options, sent, tokens, granted).await
     }
 
@@ -102,17 +102,17 @@ impl LeaseGuard {
     /// Same as [`LeaseGuard::acquire`], except that a leased scope only delays the call.
     pub async fn queue(client: &CoordinatorClient, options: LeaseOptions, priority: LeasePriority) -> PortResult<Self> {
         check(&options)?;
-        let request = client.draw_id();
+        let request = client.next_id();
         let command = Command::QueueLease { scopes: options.scopes.clone(), ttl_ms: options.ttl_ms, priority };
         loop {
             match client.submit(request.clone(), command.clone()).await {
                 Ok(Answer::Waiting { .. }) => tokio::time::sleep(QUEUE_POLL).await,
                 Ok(answer) => {
-                    client.is_answered(request);
-                    let (tokens, _) = leased(answer)?;
+                    client.mark_answered(request);
+                    let (tokens, _) = parse_grant(answer)?;
                     // An earlier poll may have granted the lease, with its answer lost. Renew the
                     // lease to get a known start time.
-                    return Self::prolong(client, &options, tokens).await;
+                    return Self::renew_and_hold(client, &options, tokens).await;
                 }
                 // Whether the poll arrived or not, the next one finds the place in
                 // the queue or the lease.
@@ -124,10 +124,10 @@ impl LeaseGuard {
         }
     }
 
-    async fn prolong(client: &CoordinatorClient, options: &LeaseOptions, tokens: BTreeMap<Scope, FencingToken>) -> PortResult<Self> {
+    async fn renew_and_hold(client: &CoordinatorClient, options: &LeaseOptions, tokens: BTreeMap<Scope, FencingToken>) -> PortResult<Self> {
         let sent = Instant::now();
         let Some(renewal) = renewal(&tokens, options.ttl_ms) else { return Err(no_tokens()) };
-        let (tokens, granted) = leased(client.submit_once(renewal).await?)?;
+        let (tokens, granted) = parse_grant(client.submit_once(renewal).await?)?;
         Self::hold(client, options, sent, tokens, granted).await
     }
 
@@ -140,11 +140,11 @@ impl LeaseGuard {
     ) -> PortResult<Self> {
         let tenure = Tenure::begin(options.terms, options.ttl_ms, sent, granted);
         let Some(renewal) = renewal(&tokens, options.ttl_ms) else { return Err(no_tokens()) };
-        let (sender, standing) = watch::channel(Standing { tenure, lost: None });
+        let (sender, state) = watch::channel(LeaseState { tenure, lost: None });
         let stop = CancellationToken::new();
-        let keeper = Keeper { client: client.clone(), renewal, standing: sender, stop: stop.clone() };
-        let renewing = tokio::spawn(keeper.keep());
-        Ok(Self { client: client.clone(), tokens, standing, stop, renewing, released: false })
+        let renewer = Renewer { client: client.clone(), renewal, state: sender, stop: stop.clone() };
+        let renewing = tokio::spawn(renewer.run());
+        Ok(Self { client: client.clone(), tokens, state, stop, renewing, released: false })
     }
 
     /// Returns one fencing token per scope. Every write under the lease must carry
@@ -163,26 +163,26 @@ impl LeaseGuard {
     /// Returns how long the lease can be relied on if no further renewal succeeds.
     #[must_use]
     pub fn remaining(&self) -> Duration {
-        let standing = self.standing.borrow();
-        if standing.lost.is_some() {
+        let state = self.state.borrow();
+        if state.lost.is_some() {
             return Duration::ZERO;
         }
-        standing.tenure.until().saturating_duration_since(Instant::now())
+        state.tenure.until().saturating_duration_since(Instant::now())
     }
 
     /// Returns when the lease ends because a request with higher priority is waiting. Finish the
     /// work and release the lease before then.
     #[must_use]
     pub fn preempt_at(&self) -> Option<Instant> {
-        self.standing.borrow().tenure.notice()
+        self.state.borrow().tenure.notice()
     }
 
     /// Waits until a request with higher priority is waiting, and returns when the lease ends for
     /// it. Returns `None` if the lease is lost without a notice.
     pub async fn noticed(&self) -> Option<Instant> {
-        let mut standing = self.standing.clone();
-        let told = standing.wait_for(|s| s.lost.is_some() || s.tenure.notice().is_some()).await;
-        told.ok().and_then(|s| s.tenure.notice())
+        let mut state = self.state.clone();
+        let changed = state.wait_for(|s| s.lost.is_some() || s.tenure.notice().is_some()).await;
+        changed.ok().and_then(|s| s.tenure.notice())
     }
 
     /// Returns a token that is cancelled as soon as the lease can no longer be relied on. Pass it
@@ -194,9 +194,9 @@ impl LeaseGuard {
 
     /// Waits until the lease is lost, and returns why.
     pub async fn lost(&self) -> Loss {
-        let mut standing = self.standing.clone();
-        match standing.wait_for(|s| s.lost.is_some()).await {
-            Ok(standing) => standing.lost.clone().unwrap_or(Loss::Unconfirmed),
+        let mut state = self.state.clone();
+        match state.wait_for(|s| s.lost.is_some()).await {
+            Ok(state) => state.lost.clone().unwrap_or(Loss::Unconfirmed),
             Err(_) => Loss::Unconfirmed,
         }
     }
@@ -234,31 +234,31 @@ impl Drop for LeaseGuard {
 }
 
 /// Renews the lease until it is lost.
-struct Keeper {
+struct Renewer {
     client: CoordinatorClient,
     renewal: Command,
-    standing: watch::Sender<Standing>,
+    state: watch::Sender<LeaseState>,
     stop: CancellationToken,
 }
 
-impl Keeper {
-    async fn keep(self) {
+impl Renewer {
+    async fn run(self) {
         let loss = loop {
             let (until, renew_at) = {
-                let standing = self.standing.borrow();
-                (standing.tenure.until(), standing.tenure.renew_at())
+                let state = self.state.borrow();
+                (state.tenure.until(), state.tenure.renew_at())
             };
             tokio::time::sleep_until(renew_at.min(until).into()).await;
             match tokio::time::timeout_at(until.into(), self.renew()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(refused)) => break Loss::Refused(refused),
-                Err(_) if self.standing.borrow().tenure.notice().is_some() => break Loss::Preempted,
+                Err(_) if self.state.borrow().tenure.notice().is_some() => break Loss::Preempted,
                 Err(_) => break Loss::Unconfirmed,
             }
         };
         // Cancel first, so that the work is already cancelled when `lost` returns.
         self.stop.cancel();
-        self.standing.send_modify(|s| s.lost = Some(loss));
+        self.state.send_modify(|s| s.lost = Some(loss));
     }
 
     /// Retries until a renewal succeeds or is refused.
@@ -267,12 +267,12 @@ impl Keeper {
             let sent = Instant::now();
             match self.client.submit_once(self.renewal.clone()).await {
                 Ok(Answer::Leased { expires_at, preempt_at, .. }) => {
-                    self.standing.send_modify(|s| s.tenure.confirm(sent, Granted { expires_at, preempt_at }));
+                    self.state.send_modify(|s| s.tenure.confirm(sent, Granted { expires_at, preempt_at }));
                     return Ok(());
                 }
                 Ok(Answer::Refused { violations }) => return Err(violations),
-                Ok(other) => tracing::warn!(?other, "a renewal was answered by something else"),
-                Err(error) => tracing::debug!(%error, "a lease was not renewed; trying again"),
+                Ok(other) => tracing::warn!(?other, "unexpected answer to a lease renewal"),
+                Err(error) => tracing::debug!(%error, "failed to renew a lease; retrying"),
             }
             tokio::time::sleep(RENEW_PAUSE).await;
         }
@@ -282,7 +282,7 @@ impl Keeper {
 fn check(options: &LeaseOptions) -> PortResult<()> {
     if options.terms.reliance(options.ttl_ms).is_zero() {
         let why = format!(
-            "a lease of {} ms could never be relied on: leaders' clocks may differ by {} ms",
+            "a lease of {} ms is too short to rely on: leaders' clocks may differ by {} ms",
             options.ttl_ms, options.terms.clock_jump_ms
         );
         return Err(PortError::Refused { what: "the lease".to_owned(), why });
@@ -290,7 +290,7 @@ fn check(options: &LeaseOptions) -> PortResult<()> {
     Ok(())
 }
 
-fn leased(answer: Answer) -> PortResult<(BTreeMap<Scope, FencingToken>, Granted)> {
+fn parse_grant(answer: Answer) -> PortResult<(BTreeMap<Scope, FencingToken>, Granted)> {
     match answer {
         Answer::Leased { tokens, expires_at, preempt_at } => Ok((tokens, Granted { expires_at, preempt_at })),
         Answer::Refused { violations } => {

@@ -98,8 +98,8 @@ impl Tenure {
     pub fn confirm(&mut self, sent: Instant, granted: Granted) {
         self.confirmed = sent;
         if let Some(at) = granted.preempt_at {
-            let (when, said) = self.clock;
-            let ends = when + self.terms.shortened(at.min(granted.expires_at).since_ms(said));
+            let (when, coordinator_time) = self.clock;
+            let ends = when + self.terms.shortened(at.min(granted.expires_at).since_ms(coordinator_time));
             self.notice = Some(ends);
             // A notice never shortens what was already guaranteed.
             self.until = self.until.max(ends);
@@ -150,21 +150,21 @@ mod tests {
     }
 
     #[test]
-    fn time_counts_from_the_sending_less_jump_and_drift_and_no_longer_than_a_notice() {
+    fn reliance_allows_for_notice_clock_jump_and_drift() {
         let terms = terms();
-        assert_eq!(terms.reliance(TTL_MS), ms(12_600), "half the TTL, because of a notice that may be on its way; less 1 s, less a tenth");
-        assert_eq!(terms.reliance(6_000), ms(3_600), "not shorter than the least notice");
+        assert_eq!(terms.reliance(TTL_MS), ms(12_600), "half the TTL, because a notice may be pending; minus 1 s, minus 10 %");
+        assert_eq!(terms.reliance(6_000), ms(3_600), "not shorter than the shortest notice");
         assert_eq!(terms.reliance(3_600_000), ms(53_100), "not longer than the longest notice");
-        assert_eq!(terms.reliance(1_000), ms(0), "too short for any promise");
+        assert_eq!(terms.reliance(1_000), ms(0), "too short to rely on");
         let sent = Instant::now();
         let tenure = Tenure::begin(terms, TTL_MS, sent, at(1_000_000));
-        assert_eq!(tenure.until(), sent + ms(12_600), "whenever the answer came");
+        assert_eq!(tenure.until(), sent + ms(12_600), "counted from when the request was sent");
         assert_eq!(tenure.renew_at(), sent + ms(4_200));
         assert_eq!(tenure.notice(), None);
     }
 
     #[test]
-    fn a_renewal_counts_from_its_own_sending_and_never_takes_back_what_was_promised() {
+    fn renewal_never_shortens_the_lease() {
         let sent = Instant::now();
         let mut tenure = Tenure::begin(terms(), TTL_MS, sent, at(1_000_000));
         tenure.confirm(sent + ms(4_000), at(1_004_100));
@@ -183,7 +183,7 @@ mod tests {
         let noticed = Granted { expires_at: Timestamp(1_021_000), preempt_at: Some(Timestamp(1_021_000)) };
         tenure.confirm(sent + ms(8_000), noticed);
         let ends = sent + ms(4_000) + ms(14_400);
-        assert_eq!((tenure.until(), tenure.notice()), (ends, Some(ends)), "17 s after 1_004_000, less 1 s, less a tenth");
+        assert_eq!((tenure.until(), tenure.notice()), (ends, Some(ends)), "17 s after 1_004_000, minus 1 s, minus 10 %");
         // Renewing does not extend the lease.
         tenure.confirm(sent + ms(12_000), noticed);
         assert_eq!(tenure.until(), ends);
@@ -195,7 +195,7 @@ mod tests {
     /// With any delay, clock jump and drift, the coordinator still holds the lease for
     /// this holder at `until`.
     #[test]
-    fn the_coordinator_never_lets_go_first() {
+    fn holder_always_stops_before_the_lease_expires() {
         for case in 0..2_000u64 {
             let draw = |salt: u64, below: u64| {
                 (case.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(salt * 1_442_695_040_888_963_407) >> 33) % below

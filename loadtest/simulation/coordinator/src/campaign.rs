@@ -1,7 +1,7 @@
 //! Runs many seeds in parallel and sums up the results.
 
 use crate::finding::Kind;
-use crate::happened::{Happened, Happening, none_of};
+use crate::events::{EventCounts, SimEvent, zero_counts};
 use crate::options::Options;
 use crate::run::{Outcome, run_seed};
 use picket_core::invariants::{Invariant, no_violations};
@@ -33,7 +33,7 @@ pub struct Summary {
     /// Answered calls, over all seeds.
     pub answered: u64,
     /// How often each fault took effect, over all seeds. Faults that never did are listed with 0.
-    pub happened: Happened,
+    pub happened: EventCounts,
 }
 
 impl Summary {
@@ -43,8 +43,8 @@ impl Summary {
         self.entries += outcome.entries;
         self.answered += outcome.answered.0;
         self.calls += outcome.answered.1;
-        for (happening, count) in &outcome.happened {
-            *self.happened.entry(*happening).or_default() += count;
+        for (event, count) in &outcome.happened {
+            *self.happened.entry(*event).or_default() += count;
         }
         if !outcome.findings.is_empty() {
             self.failed_seeds.push(outcome.seed);
@@ -65,19 +65,19 @@ impl Summary {
 /// of `seeds`.
 #[must_use]
 pub fn run_seeds(seeds: &[u64], options_of: impl Fn(u64) -> Options + Sync, on_done: impl FnMut(&Outcome) + Send) -> Summary {
-    run_all(seeds, &Happening::ALL, |seed| run_seed(seed, &options_of(seed), false), on_done)
+    run_all(seeds, &SimEvent::ALL, |seed| run_seed(seed, &options_of(seed), false), on_done)
 }
 
 /// Runs each seed with `run`, on all cores. Calls `on_done` for each result, in the order of
-/// `seeds`. The summary lists every happening in `may_happen`, even with a count of 0.
+/// `seeds`. The summary lists every event in `possible_events`, even with a count of 0.
 #[must_use]
 pub fn run_all(
     seeds: &[u64],
-    may_happen: &[Happening],
+    possible_events: &[SimEvent],
     run: impl Fn(u64) -> Outcome + Sync,
     on_done: impl FnMut(&Outcome) + Send,
 ) -> Summary {
-    let summary = Summary { violations: no_violations(), happened: none_of(may_happen.iter().copied()), ..Summary::default() };
+    let summary = Summary { violations: no_violations(), happened: zero_counts(possible_events.iter().copied()), ..Summary::default() };
     let results = Mutex::new(InOrder { done: BTreeMap::new(), next: 0, summary, on_done });
     let next = AtomicUsize::new(0);
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(seeds.len());
@@ -123,11 +123,11 @@ mod tests {
 
     fn outcome(seed: u64) -> Outcome {
         let findings = if seed.is_multiple_of(2) { vec![Finding::new(Kind::Panic, "")] } else { Vec::new() };
-        let (happened, trace) = (Happened::new(), String::new());
+        let (happened, trace) = (EventCounts::new(), String::new());
         Outcome { seed, steps: 1, entries: 0, answered: (0, 0), happened, findings, trace_digest: 0, trace }
     }
 
-    /// The first seed ends last, as far as there are threads for the others.
+    /// The first seed finishes last, provided that there is a second thread.
     #[test]
     fn results_come_in_the_order_of_seeds() {
         let seeds = [8, 3, 6, 5];
@@ -142,9 +142,9 @@ mod tests {
             one_ended.notify_all();
             outcome(seed)
         };
-        let mut told = Vec::new();
-        let summary = run_all(&seeds, &[], run, |outcome| told.push(outcome.seed));
-        assert_eq!(told, seeds);
+        let mut reported = Vec::new();
+        let summary = run_all(&seeds, &[], run, |outcome| reported.push(outcome.seed));
+        assert_eq!(reported, seeds);
         assert_eq!((summary.seeds, summary.failed_seeds), (4, vec![8, 6]));
     }
 }

@@ -1,13 +1,13 @@
 //! A caller that retries with the same request id, on any node that answers, until its deadline.
 
 use crate::executor;
-use crate::history::{Asked, Ended, digest_of};
+use crate::history::{CallRequest, CallResult, digest_of};
 use crate::host::Node;
 use crate::network::{CallFailed, call};
 use crate::world::World;
 use picket_coordinator::api::error::Problem;
 use picket_coordinator::api::{reads, writes};
-use picket_coordinator::raft::Written;
+use picket_coordinator::raft::EncodedRequest;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage};
 use picket_core::ids::{Principal, RequestId};
 use rand::{RngExt as _, SeedableRng as _};
@@ -26,7 +26,7 @@ const DEADLINE_MS: u64 = 15_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NoAnswer {
     /// The deadline passed. The outcome is unknown.
-    InTime,
+    Timeout,
     /// The request is invalid. Other nodes would refuse it too.
     Refused(String),
 }
@@ -77,10 +77,10 @@ impl Client {
     }
 
     /// Repeats a call until it is answered or the deadline passes.
-    async fn persist<Q, A, F>(
+    async fn call_with_retries<Q, A, F>(
         &mut self,
         name: &'static str,
-        question: Q,
+        request_body: Q,
         handle: impl Fn(Arc<Node>, Q) -> F + Clone + Send + 'static,
     ) -> Result<A, NoAnswer>
     where
@@ -92,11 +92,11 @@ impl Client {
         loop {
             let left = until.saturating_sub(executor::elapsed_ms());
             if left == 0 {
-                return Err(NoAnswer::InTime);
+                return Err(NoAnswer::Timeout);
             }
             let attempt = Duration::from_millis(left.min(self.rng.random_range(1_500..6_000)));
             let (world, node) = (self.world.clone(), self.preferred);
-            match call(&world, OUTSIDE, node, name, question.clone(), attempt, handle.clone()).await {
+            match call(&world, OUTSIDE, node, name, request_body.clone(), attempt, handle.clone()).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 // The request is invalid, so other nodes would refuse it too.
                 Ok(Err(problem)) if (400..429).contains(&problem.status) => {
@@ -119,43 +119,43 @@ impl Client {
     /// Submits a command under the given request id.
     pub async fn submit_as(&mut self, request_id: RequestId, command: Command) -> Result<Answer, NoAnswer> {
         let principal = self.principal.clone();
-        let asked = Asked::Submit { principal: principal.clone(), request_id: request_id.clone() };
+        let asked = CallRequest::Submit { principal: principal.clone(), request_id: request_id.clone() };
         let number = self.world.history().begin(asked);
-        self.world.trace(format_args!("{principal} asks {request_id} {command:?}"));
-        let question = (principal.clone(), Request { request_id: request_id.clone(), command });
+        self.world.trace(format_args!("{principal} sends {request_id} {command:?}"));
+        let request_body = (principal.clone(), Request { request_id: request_id.clone(), command });
         let handle = |node: Arc<Node>, (principal, request)| async move {
-            let written = Written::new(&request).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
-            writes::submit(&node, principal, written).await
+            let encoded = EncodedRequest::new(&request).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
+            writes::submit(&node, principal, encoded).await
         };
-        let answer = self.persist("submit", question, handle).await;
-        self.world.trace(format_args!("{principal} hears {request_id} {answer:?}"));
-        let ended = answer.clone().map_or(Ended::Unknown, |a| Ended::Answered(Box::new(a)));
+        let answer = self.call_with_retries("submit", request_body, handle).await;
+        self.world.trace(format_args!("{principal} receives {request_id} {answer:?}"));
+        let ended = answer.clone().map_or(CallResult::Unknown, |a| CallResult::Answered(Box::new(a)));
         self.world.history().end(number, ended);
         answer
     }
 
     /// Reads the status linearizably, as the HTTP route does.
     pub async fn status(&mut self) -> Result<CoordinatorStatus, NoAnswer> {
-        let number = self.world.history().begin(Asked::Status);
+        let number = self.world.history().begin(CallRequest::Status);
         let handle = |node: Arc<Node>, ()| async move {
             reads::linearize(&node, "status").await?;
             Ok(node.machine.read_at(|state, last| (state.status(), last.map_or(0, |l| l.index))))
         };
-        let seen = self.persist("status", (), handle).await;
-        let ended = seen.as_ref().map_or(Ended::Unknown, |(status, index)| Ended::Seen { index: *index, digest: digest_of(status) });
+        let seen = self.call_with_retries("status", (), handle).await;
+        let ended = seen.as_ref().map_or(CallResult::Unknown, |(status, index)| CallResult::Read { index: *index, digest: digest_of(status) });
         self.world.history().end(number, ended);
         seen.map(|(status, _)| status)
     }
 
     /// Returns the open entries and the newest `settled_max` ended ones.
     pub async fn entries(&mut self, settled_max: usize) -> Result<Vec<LedgerEntry>, NoAnswer> {
-        let number = self.world.history().begin(Asked::Entries(settled_max));
+        let number = self.world.history().begin(CallRequest::Entries(settled_max));
         let handle = move |node: Arc<Node>, ()| async move {
             reads::linearize(&node, "entries").await?;
             Ok(node.machine.read_at(|state, last| (state.entries(settled_max), last.map_or(0, |l| l.index))))
         };
-        let seen = self.persist("entries", (), handle).await;
-        let ended = seen.as_ref().map_or(Ended::Unknown, |(entries, index)| Ended::Seen { index: *index, digest: digest_of(entries) });
+        let seen = self.call_with_retries("entries", (), handle).await;
+        let ended = seen.as_ref().map_or(CallResult::Unknown, |(entries, index)| CallResult::Read { index: *index, digest: digest_of(entries) });
         self.world.history().end(number, ended);
         seen.map(|(entries, _)| entries)
     }
@@ -166,7 +166,7 @@ impl Client {
         let handle = move |node: Arc<Node>, principal: Principal| async move {
             reads::watch(&node, &principal, revision, Duration::from_millis(wait_ms)).await
         };
-        let page = self.persist("watch", principal, handle).await?;
+        let page = self.call_with_retries("watch", principal, handle).await?;
         self.world.history().watched(revision, &page);
         Ok(page)
     }

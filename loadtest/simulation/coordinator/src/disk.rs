@@ -8,9 +8,9 @@
 //! its writes in the page cache but marks them clean, as Linux does: a later sync does not
 //! report them, and a power failure loses them.
 
-use crate::happened::Happening;
+use crate::events::SimEvent;
 use crate::{executor, world};
-use picket_coordinator::disk::{Disk, Durable, Open, OpenFile};
+use picket_coordinator::disk::{Disk, SyncMode, OpenMode, OpenFile};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
@@ -46,54 +46,54 @@ enum NameChange {
     Gone(PathBuf),
     /// The old name of a file renamed by the preceding `Set`. Both belong to
     /// one journal transaction.
-    GoneWithIt(PathBuf),
+    RenamedAway(PathBuf),
 }
 
 /// The disk's current behaviour.
 #[derive(Clone, Copy, Debug)]
-pub struct Temper {
+pub struct DiskBehavior {
     /// Shortest duration of a sync.
     pub sync_us_min: u64,
     /// Longest duration of a sync.
     pub sync_us_max: u64,
     pub fail_next_sync: bool,
     /// The power fails after this many more operations.
-    pub fuse: Option<u32>,
+    pub power_fails_after: Option<u32>,
 }
 
-impl Temper {
+impl DiskBehavior {
     /// A healthy disk.
-    pub const CALM: Self = Self { sync_us_min: 100, sync_us_max: 1_500, fail_next_sync: false, fuse: None };
+    pub const HEALTHY: Self = Self { sync_us_min: 100, sync_us_max: 1_500, fail_next_sync: false, power_fails_after: None };
 }
 
-struct Platter {
+struct DiskState {
     files: BTreeMap<u64, FileState>,
     next_file: u64,
     names: BTreeMap<PathBuf, u64>,
     durable_names: BTreeMap<PathBuf, u64>,
     pending_names: Vec<NameChange>,
     /// Increases when the process or the machine dies. Older handles then fail.
-    life: u64,
+    incarnation: u64,
     locked: bool,
-    temper: Temper,
+    behavior: DiskBehavior,
     rng: ChaCha8Rng,
     /// The power has failed, and the node is about to be killed. Until then, all operations fail.
-    blown: bool,
+    power_failed: bool,
     machine: u64,
 }
 
 /// The disk of one machine. It outlives the node's processes.
 #[derive(Clone)]
-pub struct Platters(Arc<Mutex<Platter>>);
+pub struct MachineDisk(Arc<Mutex<DiskState>>);
 
 /// The disk as seen by one process of a node.
 #[derive(Clone)]
 pub struct SimDisk {
-    platter: Arc<Mutex<Platter>>,
-    life: u64,
+    state: Arc<Mutex<DiskState>>,
+    incarnation: u64,
 }
 
-fn gone() -> io::Error {
+fn process_dead() -> io::Error {
     io::Error::other("the process is dead")
 }
 
@@ -101,47 +101,47 @@ fn not_found() -> io::Error {
     io::Error::from(io::ErrorKind::NotFound)
 }
 
-impl Platters {
+impl MachineDisk {
     #[must_use]
     pub fn new(machine: u64, seed: u64) -> Self {
-        Self(Arc::new(Mutex::new(Platter {
+        Self(Arc::new(Mutex::new(DiskState {
             files: BTreeMap::new(),
             next_file: 0,
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
             pending_names: Vec::new(),
-            life: 0,
+            incarnation: 0,
             locked: false,
-            temper: Temper::CALM,
+            behavior: DiskBehavior::HEALTHY,
             rng: ChaCha8Rng::seed_from_u64(seed),
-            blown: false,
+            power_failed: false,
             machine,
         })))
     }
 
-    fn platter(&self) -> MutexGuard<'_, Platter> {
+    fn state(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns access for a new process.
     #[must_use]
     pub fn mount(&self) -> SimDisk {
-        SimDisk { platter: self.0.clone(), life: self.platter().life }
+        SimDisk { state: self.0.clone(), incarnation: self.state().incarnation }
     }
 
-    pub fn set_temper(&self, temper: Temper) {
-        self.platter().temper = temper;
+    pub fn set_behavior(&self, behavior: DiskBehavior) {
+        self.state().behavior = behavior;
     }
 
     /// Ends the process, and with `power` also the machine. Existing handles fail from now on.
-    pub fn die(&self, power: bool) {
-        let mut platter = self.platter();
-        platter.life += 1;
-        platter.locked = false;
-        platter.blown = false;
-        platter.temper.fuse = None;
+    pub fn crash(&self, power: bool) {
+        let mut state = self.state();
+        state.incarnation += 1;
+        state.locked = false;
+        state.power_failed = false;
+        state.behavior.power_fails_after = None;
         if power {
-            platter.lose_power();
+            state.lose_power();
         }
     }
 }
@@ -212,8 +212,8 @@ impl FileState {
                         torn = cut > 0;
                     }
                     match kept {
-                        0 if blocks > 0 => world::happened(Happening::WriteLost),
-                        kept if kept < blocks || torn => world::happened(Happening::WriteTorn),
+                        0 if blocks > 0 => world::count_event(SimEvent::WriteLost),
+                        kept if kept < blocks || torn => world::count_event(SimEvent::WriteTorn),
                         _ => {}
                     }
                 }
@@ -225,16 +225,16 @@ impl FileState {
     }
 }
 
-impl Platter {
+impl DiskState {
     fn lose_power(&mut self) {
         let mut kept = if self.pending_names.is_empty() { 0 } else { self.rng.random_range(0..=self.pending_names.len()) };
-        if matches!(self.pending_names.get(kept), Some(NameChange::GoneWithIt(_))) {
+        if matches!(self.pending_names.get(kept), Some(NameChange::RenamedAway(_))) {
             kept += 1;
         }
         for change in self.pending_names.drain(..).take(kept) {
             match change {
                 NameChange::Set(path, id) => drop(self.durable_names.insert(path, id)),
-                NameChange::Gone(path) | NameChange::GoneWithIt(path) => drop(self.durable_names.remove(&path)),
+                NameChange::Gone(path) | NameChange::RenamedAway(path) => drop(self.durable_names.remove(&path)),
             }
         }
         self.pending_names.clear();
@@ -247,16 +247,16 @@ impl Platter {
     }
 
     /// Every operation goes through here. It may be the one at which the power fails.
-    fn operate(&mut self, life: u64) -> io::Result<&mut Self> {
-        if life != self.life || self.blown {
-            return Err(gone());
+    fn operate(&mut self, incarnation: u64) -> io::Result<&mut Self> {
+        if incarnation != self.incarnation || self.power_failed {
+            return Err(process_dead());
         }
-        if let Some(left) = &mut self.temper.fuse {
+        if let Some(left) = &mut self.behavior.power_fails_after {
             if *left == 0 {
-                self.temper.fuse = None;
-                self.blown = true;
+                self.behavior.power_fails_after = None;
+                self.power_failed = true;
                 world::power_fails(self.machine);
-                return Err(gone());
+                return Err(process_dead());
             }
             *left -= 1;
         }
@@ -275,21 +275,21 @@ pub struct SimFile {
 }
 
 impl SimDisk {
-    fn operate<T>(&self, work: impl FnOnce(&mut Platter) -> io::Result<T>) -> io::Result<T> {
-        work(self.platter.lock().unwrap_or_else(PoisonError::into_inner).operate(self.life)?)
+    fn operate<T>(&self, work: impl FnOnce(&mut DiskState) -> io::Result<T>) -> io::Result<T> {
+        work(self.state.lock().unwrap_or_else(PoisonError::into_inner).operate(self.incarnation)?)
     }
 
     /// Waits as long as a sync takes. Returns false if this sync must fail.
-    async fn spin(&self) -> io::Result<bool> {
+    async fn wait_for_sync(&self) -> io::Result<bool> {
         let (us, fails) = self.operate(|p| {
-            let us = p.rng.random_range(p.temper.sync_us_min..=p.temper.sync_us_max.max(p.temper.sync_us_min));
-            Ok((us, std::mem::take(&mut p.temper.fail_next_sync)))
+            let us = p.rng.random_range(p.behavior.sync_us_min..=p.behavior.sync_us_max.max(p.behavior.sync_us_min));
+            Ok((us, std::mem::take(&mut p.behavior.fail_next_sync)))
         })?;
         if fails {
-            world::happened(Happening::SyncFailed);
+            world::count_event(SimEvent::SyncFailed);
         }
         if us > SLOW_US {
-            world::happened(Happening::SyncSlow);
+            world::count_event(SimEvent::SyncSlow);
         }
         executor::sleep_us(us).await;
         Ok(!fails)
@@ -319,8 +319,8 @@ impl OpenFile for SimFile {
         })
     }
 
-    async fn sync(&mut self, _what: Durable) -> io::Result<()> {
-        let works = self.disk.spin().await?;
+    async fn sync(&mut self, _what: SyncMode) -> io::Result<()> {
+        let works = self.disk.wait_for_sync().await?;
         self.disk.operate(|p| {
             let file = p.file(self.id)?;
             if works {
@@ -339,9 +339,9 @@ pub struct SimLock(SimDisk);
 
 impl Drop for SimLock {
     fn drop(&mut self) {
-        let mut platter = self.0.platter.lock().unwrap_or_else(PoisonError::into_inner);
-        if platter.life == self.0.life {
-            platter.locked = false;
+        let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.incarnation == self.0.incarnation {
+            state.locked = false;
         }
     }
 }
@@ -378,18 +378,18 @@ impl Disk for SimDisk {
         self.operate(|p| Ok(p.names.keys().filter(|path| path.parent() == Some(dir)).cloned().collect()))
     }
 
-    fn open(&self, path: &Path, how: Open) -> io::Result<SimFile> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<SimFile> {
         let id = self.operate(|p| {
             let known = p.names.get(path).copied();
             match (how, known) {
-                (Open::New, Some(_)) => return Err(io::Error::from(io::ErrorKind::AlreadyExists)),
-                (Open::Existing, None) => return Err(not_found()),
-                (Open::Existing | Open::InPlace, Some(id)) => return Ok(id),
-                (Open::Empty, Some(id)) => {
+                (OpenMode::New, Some(_)) => return Err(io::Error::from(io::ErrorKind::AlreadyExists)),
+                (OpenMode::Existing, None) => return Err(not_found()),
+                (OpenMode::Existing | OpenMode::InPlace, Some(id)) => return Ok(id),
+                (OpenMode::Empty, Some(id)) => {
                     p.file(id)?.change(Change::Cut(0));
                     return Ok(id);
                 }
-                (Open::New | Open::Empty | Open::InPlace, None) => {}
+                (OpenMode::New | OpenMode::Empty | OpenMode::InPlace, None) => {}
             }
             let id = p.next_file;
             p.next_file += 1;
@@ -403,19 +403,19 @@ impl Disk for SimDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         if to.ends_with("snapshot") {
-            world::happened(Happening::SnapshotWritten);
+            world::count_event(SimEvent::SnapshotWritten);
         }
         self.operate(|p| {
             let id = p.names.remove(from).ok_or_else(not_found)?;
             p.names.insert(to.to_owned(), id);
             p.pending_names.push(NameChange::Set(to.to_owned(), id));
-            p.pending_names.push(NameChange::GoneWithIt(from.to_owned()));
+            p.pending_names.push(NameChange::RenamedAway(from.to_owned()));
             Ok(())
         })
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        world::happened(Happening::LogFileRemoved);
+        world::count_event(SimEvent::LogFileRemoved);
         self.operate(|p| {
             p.names.remove(path).ok_or_else(not_found)?;
             p.pending_names.push(NameChange::Gone(path.to_owned()));
@@ -424,7 +424,7 @@ impl Disk for SimDisk {
     }
 
     async fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
-        let works = self.spin().await?;
+        let works = self.wait_for_sync().await?;
         self.operate(|p| {
             if !works {
                 return Err(io::Error::other("input/output error (injected)"));
@@ -435,14 +435,14 @@ impl Disk for SimDisk {
         })
     }
 
-    fn work(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
+    fn spawn_worker(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
         executor::spawn_for(executor::current_owner(), work);
         Ok(())
     }
 
     fn join((): ()) {}
 
-    async fn aside<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> io::Result<T> {
+    async fn run_blocking<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> io::Result<T> {
         // Yield at least once, as work on another thread would.
         executor::sleep_us(1).await;
         Ok(work.await)
@@ -458,21 +458,21 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_survives_and_what_was_not_may_be_torn() {
+    fn power_failure_tears_only_unsynced_writes() {
         in_run(async {
             let mut kept_sizes = std::collections::BTreeSet::new();
             for seed in 0..64 {
-                let platters = Platters::new(1, seed);
-                let disk = platters.mount();
+                let machine_disk = MachineDisk::new(1, seed);
+                let disk = machine_disk.mount();
                 let path = Path::new("/d/a");
-                let mut file = disk.open(path, Open::New).unwrap();
+                let mut file = disk.open(path, OpenMode::New).unwrap();
                 file.append(&[1; 700]).unwrap();
-                file.sync(Durable::Data).await.unwrap();
+                file.sync(SyncMode::Data).await.unwrap();
                 disk.sync_dir(Path::new("/d")).await.unwrap();
                 file.append(&[2; 2_000]).unwrap();
-                platters.die(true);
+                machine_disk.crash(true);
                 assert!(file.append(&[3]).is_err(), "a handle from before the crash is dead");
-                let read = platters.mount().read(path).unwrap();
+                let read = machine_disk.mount().read(path).unwrap();
                 assert_eq!(read[..700], [1; 700]);
                 kept_sizes.insert(read.len());
             }
@@ -483,18 +483,18 @@ mod tests {
     /// If both names survived, a later write to the old name would also change the
     /// file under the new one.
     #[test]
-    fn a_rename_happens_whole_or_not_at_all() {
+    fn rename_is_atomic() {
         in_run(async {
             let (mut moved, mut stayed) = (0, 0);
             for seed in 0..64 {
-                let platters = Platters::new(1, seed);
-                let disk = platters.mount();
+                let machine_disk = MachineDisk::new(1, seed);
+                let disk = machine_disk.mount();
                 let (old, new) = (Path::new("/d/a.tmp"), Path::new("/d/a"));
-                disk.open(old, Open::New).unwrap();
+                disk.open(old, OpenMode::New).unwrap();
                 disk.sync_dir(Path::new("/d")).await.unwrap();
                 disk.rename(old, new).unwrap();
-                platters.die(true);
-                match platters.mount().list(Path::new("/d")).unwrap().as_slice() {
+                machine_disk.crash(true);
+                match machine_disk.mount().list(Path::new("/d")).unwrap().as_slice() {
                     [path] if path == new => moved += 1,
                     [path] if path == old => stayed += 1,
                     names => panic!("seed {seed}: {names:?}"),
@@ -505,21 +505,21 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_process_leaves_the_page_cache_and_a_failed_sync_a_trap() {
+    fn data_of_a_failed_sync_survives_only_in_the_page_cache() {
         in_run(async {
-            let platters = Platters::new(1, 7);
-            let disk = platters.mount();
+            let machine_disk = MachineDisk::new(1, 7);
+            let disk = machine_disk.mount();
             let path = Path::new("/d/a");
-            let mut file = disk.open(path, Open::New).unwrap();
+            let mut file = disk.open(path, OpenMode::New).unwrap();
             disk.sync_dir(Path::new("/d")).await.unwrap();
             file.append(b"lost").unwrap();
-            platters.set_temper(Temper { fail_next_sync: true, ..Temper::CALM });
-            assert!(file.sync(Durable::Data).await.is_err());
-            file.sync(Durable::Data).await.unwrap();
-            platters.die(false);
-            assert_eq!(platters.mount().read(path).unwrap(), b"lost", "the page cache has it");
-            platters.die(true);
-            assert_eq!(platters.mount().read(path).unwrap(), b"", "the disk never had it");
+            machine_disk.set_behavior(DiskBehavior { fail_next_sync: true, ..DiskBehavior::HEALTHY });
+            assert!(file.sync(SyncMode::Data).await.is_err());
+            file.sync(SyncMode::Data).await.unwrap();
+            machine_disk.crash(false);
+            assert_eq!(machine_disk.mount().read(path).unwrap(), b"lost", "the page cache has it");
+            machine_disk.crash(true);
+            assert_eq!(machine_disk.mount().read(path).unwrap(), b"", "the disk never had it");
         });
     }
 }

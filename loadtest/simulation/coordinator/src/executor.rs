@@ -124,7 +124,7 @@ pub fn run(seed: u64, polls_max: u64, main: impl Future<Output = ()> + Send + 's
     });
     RUNNING.set(Some(executor.clone()));
     let main_task = executor.spawn(WORLD, Box::pin(main));
-    let result = executor.turn_until_done(main_task, polls_max);
+    let result = executor.run_until_done(main_task, polls_max);
     // Dropping a task can access channels and timers of others, so the executor must still exist.
     loop {
         let Some((_, task)) = executor.tasks.borrow_mut().pop_first() else { break };
@@ -168,7 +168,7 @@ impl Executor {
         self.ready.polls.load(Ordering::Relaxed)
     }
 
-    fn turn_until_done(&self, main_task: u64, polls_max: u64) -> Result<(), Stuck> {
+    fn run_until_done(&self, main_task: u64, polls_max: u64) -> Result<(), Stuck> {
         loop {
             while let Some(task) = self.pick() {
                 self.poll(task);
@@ -277,7 +277,7 @@ pub fn stop(owner: Owner) {
 }
 
 /// Resumes the owner's tasks. Returns how many were ready in the meantime.
-pub fn go_on(owner: Owner) -> usize {
+pub fn resume(owner: Owner) -> usize {
     let Some(executor) = running() else { return 0 };
     let held = executor.stopped.borrow_mut().remove(&owner).unwrap_or_default();
     held.iter().for_each(|task| executor.ready.push(*task));

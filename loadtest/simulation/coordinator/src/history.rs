@@ -2,7 +2,7 @@
 
 use crate::executor;
 use crate::finding::{Finding, Kind};
-use crate::happened::{Happened, Happening};
+use crate::events::{EventCounts, SimEvent};
 use openraft::EntryPayload;
 use picket_coordinator::raft::machine::addresses_of;
 use picket_coordinator::raft::{Effect, Entry};
@@ -26,10 +26,10 @@ const FINDINGS_MAX: usize = 20;
 
 /// A log entry as the first node applied it.
 #[derive(Clone, Debug)]
-pub struct Applied {
+pub struct AppliedEntry {
     pub term: u64,
     /// The command and its proposed time. `None` for entries without a command.
-    pub said: Option<(Attributed, Timestamp)>,
+    pub attributed: Option<(Attributed, Timestamp)>,
     /// The new members, if the entry changes them.
     pub members: Option<BTreeMap<u64, String>>,
     pub reply: Option<Reply>,
@@ -37,7 +37,7 @@ pub struct Applied {
 
 /// What a call requested.
 #[derive(Clone, Debug)]
-pub enum Asked {
+pub enum CallRequest {
     /// A command, identified by its principal and request id.
     Submit {
         principal: Principal,
@@ -52,10 +52,10 @@ pub enum Asked {
 
 /// How a call ended.
 #[derive(Clone, Debug)]
-pub enum Ended {
+pub enum CallResult {
     Answered(Box<Answer>),
     /// A read returned the state after the entry at `index`.
-    Seen {
+    Read {
         /// The last entry that the answering node had applied.
         index: u64,
         /// Digest of the result.
@@ -67,22 +67,22 @@ pub enum Ended {
 
 #[derive(Clone, Debug)]
 pub struct Call {
-    pub asked: Asked,
+    pub asked: CallRequest,
     /// The highest log index that any caller had received when this call began. The call must take effect after it.
     pub floor: u64,
     /// Virtual time in milliseconds.
     pub began_ms: u64,
     /// The result and its virtual time in milliseconds. `None` while the call is running.
-    pub ended: Option<(u64, Ended)>,
+    pub ended: Option<(u64, CallResult)>,
 }
 
 /// The record of a run.
 #[derive(Debug, Default)]
 pub struct History {
     /// The log entries by index.
-    pub log: BTreeMap<u64, Applied>,
+    pub log: BTreeMap<u64, AppliedEntry>,
     /// The log indexes of each command. A retried command can have several.
-    pub places: BTreeMap<(Principal, RequestId), Vec<u64>>,
+    pub indexes: BTreeMap<(Principal, RequestId), Vec<u64>>,
     /// Digests of ledger entries by revision, as watchers saw them.
     pub watched: BTreeMap<u64, u64>,
     /// Digests of the state after some of the entries.
@@ -91,7 +91,7 @@ pub struct History {
     /// Failures found during the run.
     pub findings: Vec<Finding>,
     /// How often each fault took effect.
-    pub happened: Happened,
+    pub happened: EventCounts,
     /// When all faults were healed, in virtual milliseconds.
     pub healed_ms: Option<u64>,
     /// The last index and the digest of the state of each node at the end of the run.
@@ -114,7 +114,7 @@ pub fn is_provisional(reply: &Reply) -> bool {
 impl Call {
     #[must_use]
     pub const fn is_answered(&self) -> bool {
-        matches!(self.ended, Some((_, Ended::Answered(_) | Ended::Seen { .. })))
+        matches!(self.ended, Some((_, CallResult::Answered(_) | CallResult::Read { .. })))
     }
 }
 
@@ -152,12 +152,12 @@ impl History {
     }
 
     /// Counts a fault that took effect.
-    pub fn happened(&mut self, happening: Happening) {
-        *self.happened.entry(happening).or_default() += 1;
+    pub fn count_event(&mut self, event: SimEvent) {
+        *self.happened.entry(event).or_default() += 1;
     }
 
     /// Records a failure.
-    pub fn find(&mut self, kind: Kind, detail: impl Into<String>) {
+    pub fn add_finding(&mut self, kind: Kind, detail: impl Into<String>) {
         let finding = Finding::new(kind, detail);
         if self.findings.len() < FINDINGS_MAX && !self.findings.contains(&finding) {
             self.findings.push(finding);
@@ -173,7 +173,7 @@ impl History {
             Effect::Replied(reply) => Some((**reply).clone()),
             Effect::Nothing => None,
         };
-        let said = match &entry.payload {
+        let attributed = match &entry.payload {
             EntryPayload::Normal(proposed) => proposed.read().ok(),
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
         };
@@ -185,33 +185,33 @@ impl History {
         match before {
             // The index may jump forward by more than one, when a snapshot was installed.
             Some(before) if index <= before => {
-                self.find(Kind::Replicas, format!("node {node} applies entry {index} after {before}"));
+                self.add_finding(Kind::Replicas, format!("node {node} applies entry {index} after {before}"));
             }
             _ => {}
         }
         if let Some(known) = self.log.get(&index) {
-            if known.term != term || known.said != said || known.members != members {
-                let what = difference(&format!("{}:{:?}", known.term, known.said), &format!("{term}:{said:?}"));
-                self.find(Kind::Replicas, format!("entry {index}: node {node} applies another than the first to get there: {what}"));
+            if known.term != term || known.attributed != attributed || known.members != members {
+                let what = difference(&format!("{}:{:?}", known.term, known.attributed), &format!("{term}:{attributed:?}"));
+                self.add_finding(Kind::Replicas, format!("entry {index} on node {node} differs from that on the first node to apply it: {what}"));
             } else if known.reply != reply {
                 let what = difference(&format!("{:?}", known.reply), &format!("{reply:?}"));
-                self.find(Kind::Replicas, format!("entry {index}: node {node} replies otherwise than the first to get there: {what}"));
+                self.add_finding(Kind::Replicas, format!("entry {index}: the reply of node {node} differs from that of the first node to apply it: {what}"));
             }
         } else {
-            if let Some((said, _)) = &said {
-                let key = (said.principal.clone(), said.request.request_id.clone());
-                self.places.entry(key).or_default().push(index);
+            if let Some((attributed, _)) = &attributed {
+                let key = (attributed.principal.clone(), attributed.request.request_id.clone());
+                self.indexes.entry(key).or_default().push(index);
             }
             if self.log.last_key_value().is_some_and(|(_, newest)| newest.term < term) {
-                self.happened(Happening::LeaderChanged);
+                self.count_event(SimEvent::LeaderChanged);
             }
-            self.log.insert(index, Applied { term, said, members, reply });
+            self.log.insert(index, AppliedEntry { term, attributed, members, reply });
         }
         if is_sampled(index) {
             let digest = digest_of(state);
             let known = *self.states.entry(index).or_insert(digest);
             if known != digest {
-                self.find(Kind::Replicas, format!("after entry {index} node {node} holds another state than the first to get there"));
+                self.add_finding(Kind::Replicas, format!("after entry {index}, the state of node {node} differs from that of the first node to apply it"));
             }
         }
     }
@@ -224,16 +224,16 @@ impl History {
 
     /// Records that a node refused to start after a crash.
     pub fn refused_to_start(&mut self, node: u64, why: String) {
-        self.find(Kind::RefusedToStart, format!("node {node}: {why}"));
+        self.add_finding(Kind::RefusedToStart, format!("node {node}: {why}"));
     }
 
     /// Returns the index where a command took effect: the first one with a final
     /// reply, otherwise the newest.
     #[must_use]
-    pub fn place_of(&self, principal: &Principal, request_id: &RequestId) -> Option<u64> {
-        let places = self.places.get(&(principal.clone(), request_id.clone()))?;
+    pub fn index_of(&self, principal: &Principal, request_id: &RequestId) -> Option<u64> {
+        let indexes = self.indexes.get(&(principal.clone(), request_id.clone()))?;
         let is_final = |index: &&u64| self.log.get(index).and_then(|a| a.reply.as_ref()).is_some_and(|reply| !is_provisional(reply));
-        places.iter().find(is_final).or(places.last()).copied()
+        indexes.iter().find(is_final).or(indexes.last()).copied()
     }
 
     /// Records a page of a watch. All watchers must see the same changes, without gaps.
@@ -246,34 +246,34 @@ impl History {
             let known = *self.watched.entry(change.revision).or_insert(digest);
             if change.revision != expected || known != digest {
                 let detail =
-                    format!("a watch after {revision} showed revision {} where {expected} was due, or another entry", change.revision);
-                self.find(Kind::Linearizability, detail);
+                    format!("a watch after {revision} returned a wrong entry or revision: got revision {}, expected {expected}", change.revision);
+                self.add_finding(Kind::Linearizability, detail);
             }
         }
     }
 
     /// Records the start of a call and returns its number.
-    pub fn begin(&mut self, asked: Asked) -> usize {
+    pub fn begin(&mut self, asked: CallRequest) -> usize {
         self.calls.push(Call { asked, floor: self.floor, began_ms: executor::elapsed_ms(), ended: None });
         self.calls.len() - 1
     }
 
     /// Records the end of a call. The log must already contain an answered command, because the
     /// answering node had applied it.
-    pub fn end(&mut self, call: usize, ended: Ended) {
+    pub fn end(&mut self, call: usize, ended: CallResult) {
         let Some(of) = self.calls.get_mut(call) else { return };
         of.ended = Some((executor::elapsed_ms(), ended.clone()));
         let asked = of.asked.clone();
         let place = match (&asked, &ended) {
-            (Asked::Submit { principal, request_id, .. }, Ended::Answered(answer)) => {
-                let place = self.place_of(principal, request_id);
+            (CallRequest::Submit { principal, request_id, .. }, CallResult::Answered(answer)) => {
+                let place = self.index_of(principal, request_id);
                 if place.is_none() {
                     let detail = format!("{principal} got {answer:?} to {request_id}, which no node has applied");
-                    self.find(Kind::LostCommand, detail);
+                    self.add_finding(Kind::LostCommand, detail);
                 }
                 place
             }
-            (_, Ended::Seen { index, .. }) => Some(*index),
+            (_, CallResult::Read { index, .. }) => Some(*index),
             _ => None,
         };
         self.floor = self.floor.max(place.unwrap_or(0));

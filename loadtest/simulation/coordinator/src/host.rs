@@ -5,13 +5,13 @@ use crate::network::SimPeers;
 use crate::runtime::SimRuntime;
 use crate::world;
 use openraft::impls::leader_id_std;
-use picket_coordinator::raft::{Effect, Entry, Host, Proposed};
+use picket_coordinator::raft::{Effect, Entry, Host, LogCommand};
 use picket_state_machine::State;
 
 openraft::declare_raft_types!(
     /// The same types as in production, on the simulated runtime.
     pub SimConfig:
-        D = Proposed,
+        D = LogCommand,
         R = Effect,
         NodeId = u64,
         Node = openraft::BasicNode,

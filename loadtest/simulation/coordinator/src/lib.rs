@@ -12,7 +12,7 @@ pub mod client;
 mod disk;
 pub mod executor;
 mod finding;
-mod happened;
+mod events;
 pub mod history;
 mod host;
 #[cfg(test)]
@@ -27,7 +27,7 @@ pub mod world;
 
 pub use campaign::{Summary, run_all, run_seeds};
 pub use finding::{Finding, Kind};
-pub use happened::{Happened, Happening};
+pub use events::{EventCounts, SimEvent};
 pub use options::Options;
-pub use run::{Cast, Outcome, run_seed, run_seed_of};
+pub use run::{Workload, Outcome, run_seed, run_seed_with};
 pub use world::World;

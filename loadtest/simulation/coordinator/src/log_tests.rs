@@ -1,6 +1,6 @@
-//! Tests of the log on a failing disk. They reproduce bugs that the simulation found.
+//! Tests of the log on a failing disk.
 
-use crate::disk::{Platters, Temper};
+use crate::disk::{MachineDisk, DiskBehavior};
 use crate::executor;
 use crate::host::{DiskLog, SimConfig};
 use openraft::RaftLogReader as _;
@@ -16,8 +16,8 @@ fn in_run(work: impl Future<Output = ()> + Send + 'static) {
     executor::run(1, 1_000_000, work).unwrap();
 }
 
-async fn open(platters: &Platters) -> Result<DiskLog, LogError> {
-    DiskLog::open_on(platters.mount(), Path::new("/data"), 64 << 10).await
+async fn open(machine_disk: &MachineDisk) -> Result<DiskLog, LogError> {
+    DiskLog::open_on(machine_disk.mount(), Path::new("/data"), 64 << 10).await
 }
 
 fn id(index: u64) -> LogId {
@@ -36,45 +36,45 @@ async fn indexes(log: &mut DiskLog) -> Vec<u64> {
 /// the sync, or the sync failed and marked them clean. Once the next process has read these
 /// entries, they must be durable.
 #[test]
-fn what_a_new_life_reads_survives_a_power_failure() {
+fn entries_read_after_a_restart_survive_a_power_failure() {
     for sync_fails in [false, true] {
         in_run(async move {
-            let platters = Platters::new(1, 3);
-            let mut log = open(&platters).await.unwrap();
+            let machine_disk = MachineDisk::new(1, 3);
+            let mut log = open(&machine_disk).await.unwrap();
             log.blocking_append(entries(0..3)).await.unwrap();
-            platters.set_temper(Temper { fail_next_sync: sync_fails, sync_us_min: 5_000, sync_us_max: 5_000, ..Temper::CALM });
+            machine_disk.set_behavior(DiskBehavior { fail_next_sync: sync_fails, sync_us_min: 5_000, sync_us_max: 5_000, ..DiskBehavior::HEALTHY });
             let (appended, mut dying) = (executor::elapsed_ms(), log.clone());
             executor::spawn_for(executor::WORLD, async move { drop(dying.blocking_append(entries(3..5)).await) });
             // If the sync does not fail, the process must die before it completes.
             executor::sleep_ms(if sync_fails { 20 } else { 2 }).await;
             assert!(executor::elapsed_ms() > appended);
-            platters.die(false);
-            platters.set_temper(Temper::CALM);
+            machine_disk.crash(false);
+            machine_disk.set_behavior(DiskBehavior::HEALTHY);
 
-            let mut log = open(&platters).await.unwrap();
+            let mut log = open(&machine_disk).await.unwrap();
             let read = indexes(&mut log).await;
             assert_eq!(read, [0, 1, 2, 3, 4], "the page cache has them");
             log.blocking_append(entries(5..6)).await.unwrap();
-            platters.die(true);
-            let mut log = open(&platters).await.unwrap();
+            machine_disk.crash(true);
+            let mut log = open(&machine_disk).await.unwrap();
             assert_eq!(indexes(&mut log).await, [0, 1, 2, 3, 4, 5], "sync failed: {sync_fails}");
         });
     }
 }
 
 #[test]
-fn a_log_that_failed_leaves_no_hint_of_what_it_could_not_write() {
+fn failed_log_writes_no_commit_hint() {
     in_run(async {
-        let platters = Platters::new(1, 5);
-        let mut log = open(&platters).await.unwrap();
+        let machine_disk = MachineDisk::new(1, 5);
+        let mut log = open(&machine_disk).await.unwrap();
         log.blocking_append(entries(0..3)).await.unwrap();
-        platters.set_temper(Temper { fail_next_sync: true, ..Temper::CALM });
+        machine_disk.set_behavior(DiskBehavior { fail_next_sync: true, ..DiskBehavior::HEALTHY });
         assert!(log.blocking_append(entries(3..5)).await.is_err());
         // The other nodes have the entries, so they are committed anyway.
         log.save_committed(Some(id(4))).await.unwrap();
         executor::sleep_ms(10).await;
-        platters.die(true);
-        let mut log = open(&platters).await.unwrap();
+        machine_disk.crash(true);
+        let mut log = open(&machine_disk).await.unwrap();
         assert!(indexes(&mut log).await.starts_with(&[0, 1, 2]));
     });
 }
@@ -84,19 +84,19 @@ fn a_log_that_failed_leaves_no_hint_of_what_it_could_not_write() {
 fn acknowledged_entries_survive_any_tear() {
     for seed in 0..200 {
         in_run(async move {
-            let platters = Platters::new(1, seed);
-            let mut log = open(&platters).await.unwrap();
+            let machine_disk = MachineDisk::new(1, seed);
+            let mut log = open(&machine_disk).await.unwrap();
             let mut acknowledged = 0;
             for round in 0..4 {
                 log.blocking_append(entries(acknowledged..acknowledged + 7)).await.unwrap();
                 acknowledged += 7;
                 let (mut dying, from) = (log.clone(), acknowledged);
-                platters.set_temper(Temper { sync_us_min: 5_000, sync_us_max: 5_000, ..Temper::CALM });
+                machine_disk.set_behavior(DiskBehavior { sync_us_min: 5_000, sync_us_max: 5_000, ..DiskBehavior::HEALTHY });
                 executor::spawn_for(executor::WORLD, async move { drop(dying.blocking_append(entries(from..from + 9)).await) });
                 executor::sleep_ms(1).await;
-                platters.die(true);
-                platters.set_temper(Temper::CALM);
-                log = open(&platters).await.unwrap_or_else(|e| panic!("seed {seed}, round {round}: {e}"));
+                machine_disk.crash(true);
+                machine_disk.set_behavior(DiskBehavior::HEALTHY);
+                log = open(&machine_disk).await.unwrap_or_else(|e| panic!("seed {seed}, round {round}: {e}"));
                 let read = indexes(&mut log).await;
                 assert!(read.len() as u64 >= acknowledged, "seed {seed}, round {round}: {read:?}");
                 assert_eq!(read, (0..read.len() as u64).collect::<Vec<_>>());

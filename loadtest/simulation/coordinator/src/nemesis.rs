@@ -1,9 +1,9 @@
 //! Injects faults, chosen by the seed, and heals all of them at the end.
 
-use crate::disk::Temper;
+use crate::disk::DiskBehavior;
 use crate::executor::{self, WORLD};
-use crate::happened::Happening;
-use crate::network::Weather;
+use crate::events::SimEvent;
+use crate::network::Conditions;
 use crate::world::{self, World};
 use openraft::BasicNode;
 use picket_coordinator::membership;
@@ -20,7 +20,7 @@ const CLOCK_OFF_MS_MAX: i64 = 60_000;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
+enum FaultKind {
     /// A node is cut off from the others, in one or both directions.
     Isolate,
     /// The nodes are split into two groups. Sometimes the links are cut in one direction only.
@@ -54,70 +54,70 @@ enum Trouble {
     Members,
 }
 
-const TROUBLES: [Trouble; 17] = [
-    Trouble::Isolate,
-    Trouble::Split,
-    Trouble::Storm,
-    Trouble::Unreachable,
-    Trouble::KillProcess,
-    Trouble::PowerFailure,
-    Trouble::KillLeader,
-    Trouble::Fuse,
-    Trouble::Blackout,
-    Trouble::SlowDisk,
-    Trouble::FailingSync,
-    Trouble::Stop,
-    Trouble::ClockJump,
-    Trouble::Snapshot,
-    Trouble::Elect,
-    Trouble::HandOver,
-    Trouble::Members,
+const FAULTS: [FaultKind; 17] = [
+    FaultKind::Isolate,
+    FaultKind::Split,
+    FaultKind::Storm,
+    FaultKind::Unreachable,
+    FaultKind::KillProcess,
+    FaultKind::PowerFailure,
+    FaultKind::KillLeader,
+    FaultKind::Fuse,
+    FaultKind::Blackout,
+    FaultKind::SlowDisk,
+    FaultKind::FailingSync,
+    FaultKind::Stop,
+    FaultKind::ClockJump,
+    FaultKind::Snapshot,
+    FaultKind::Elect,
+    FaultKind::HandOver,
+    FaultKind::Members,
 ];
 
 /// Used for seeds that mostly test the disk.
-const DISK_TROUBLES: [Trouble; 6] =
-    [Trouble::Fuse, Trouble::Fuse, Trouble::FailingSync, Trouble::FailingSync, Trouble::PowerFailure, Trouble::SlowDisk];
+const DISK_FAULTS: [FaultKind; 6] =
+    [FaultKind::Fuse, FaultKind::Fuse, FaultKind::FailingSync, FaultKind::FailingSync, FaultKind::PowerFailure, FaultKind::SlowDisk];
 
 /// Injects faults until the time is up.
-pub async fn torment(world: &Arc<World>, seed: u64) {
+pub async fn inject_faults(world: &Arc<World>, seed: u64) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6e_656d_6573_6973);
     supervise(world, &mut rng);
     // Each seed uses only some kinds of faults, so that frequent kinds do not
     // hide the effects of others.
-    let mut kinds: Vec<_> = TROUBLES.into_iter().filter(|_| rng.random_bool(0.5)).collect();
+    let mut kinds: Vec<_> = FAULTS.into_iter().filter(|_| rng.random_bool(0.5)).collect();
     let has_spares = world.options.nodes > world.options.voters;
-    kinds.retain(|kind| *kind != Trouble::Members || has_spares);
-    if has_spares && !kinds.contains(&Trouble::Members) {
-        kinds.push(Trouble::Members);
+    kinds.retain(|kind| *kind != FaultKind::Members || has_spares);
+    if has_spares && !kinds.contains(&FaultKind::Members) {
+        kinds.push(FaultKind::Members);
     }
     let mut pause_ms_max = rng.random_range(400..3_000);
     // Torn writes and failed syncs matter only if a crash follows at the right moment, so every
     // fourth seed injects only disk faults.
     if seed % 4 == 1 {
-        kinds = DISK_TROUBLES.to_vec();
+        kinds = DISK_FAULTS.to_vec();
         pause_ms_max = pause_ms_max.min(700);
     }
     let until = executor::elapsed_ms() + world.options.chaos_ms;
     executor::sleep_ms(rng.random_range(500..2_500)).await;
     while executor::elapsed_ms() < until {
         if !kinds.is_empty() {
-            let trouble = kinds[rng.random_range(0..kinds.len())];
-            make(world, trouble, &mut rng).await;
+            let fault = kinds[rng.random_range(0..kinds.len())];
+            inject(world, fault, &mut rng).await;
         }
-        executor::sleep_ms(world.options.peace_ms + rng.random_range(50..pause_ms_max)).await;
+        executor::sleep_ms(world.options.fault_gap_ms + rng.random_range(50..pause_ms_max)).await;
     }
 }
 
 /// Heals all faults and restarts all nodes.
 pub async fn heal(world: &Arc<World>) {
     world.trace(format_args!("healed"));
-    world.network().weather = Weather::calm();
+    world.network().conditions = Conditions::healthy();
     for id in world.ids() {
-        if let Some(platters) = world.platters(id) {
-            platters.set_temper(Temper::CALM);
+        if let Some(machine_disk) = world.machine_disk(id) {
+            machine_disk.set_behavior(DiskBehavior::HEALTHY);
         }
         world.set_clock_offset(id, 0);
-        go_on(id);
+        resume(id);
         if world.has_failed(id) {
             world.kill(id, false);
         }
@@ -141,9 +141,9 @@ fn supervise(world: &Arc<World>, rng: &mut ChaCha8Rng) {
     }
 }
 
-fn go_on(id: u64) {
-    if executor::go_on(id) > 0 {
-        world::happened(Happening::Paused);
+fn resume(id: u64) {
+    if executor::resume(id) > 0 {
+        world::count_event(SimEvent::Paused);
     }
 }
 
@@ -154,55 +154,55 @@ fn later(ms: u64, work: impl FnOnce() + Send + 'static) {
     });
 }
 
-async fn make(world: &Arc<World>, trouble: Trouble, rng: &mut ChaCha8Rng) {
+async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
     let ids = world.ids();
     let id = ids[rng.random_range(0..ids.len())];
     let lasts_ms = rng.random_range(200..4_000);
-    world.trace(format_args!("{trouble:?} of {id} for {lasts_ms} ms"));
-    match trouble {
-        Trouble::Isolate => {
+    world.trace(format_args!("{fault:?} of {id} for {lasts_ms} ms"));
+    match fault {
+        FaultKind::Isolate => {
             let id = if rng.random_bool(0.4) { world.leader().unwrap_or(id) } else { id };
-            let (hears, speaks) = [(false, false), (true, false), (false, true)][rng.random_range(0..3)];
+            let (receives, sends) = [(false, false), (true, false), (false, true)][rng.random_range(0..3)];
             let others = || ids.iter().filter(move |other| **other != id);
             let cuts = others().flat_map(|other| {
-                let to = (!speaks).then_some((id, *other));
-                let from = (!hears).then_some((*other, id));
+                let to = (!sends).then_some((id, *other));
+                let from = (!receives).then_some((*other, id));
                 to.into_iter().chain(from)
             });
             cut(world, cuts.collect(), lasts_ms);
         }
-        Trouble::Split => {
+        FaultKind::Split => {
             let sides: Vec<bool> = ids.iter().map(|_| rng.random_bool(0.5)).collect();
             let one_way = rng.random_bool(0.3);
             let pairs = ids.iter().enumerate().flat_map(|(i, a)| ids.iter().enumerate().map(move |(j, b)| (i, *a, j, *b)));
             let cuts = pairs.filter(|(i, _, j, _)| sides[*i] != sides[*j] && (!one_way || sides[*i]));
             cut(world, cuts.map(|(_, a, _, b)| (a, b)).collect(), lasts_ms);
         }
-        Trouble::Unreachable => {
+        FaultKind::Unreachable => {
             let both = rng.random_bool(0.5);
             cut(world, if both { vec![(0, id), (id, 0)] } else { vec![(id, 0)] }, lasts_ms);
         }
-        Trouble::Storm => storm(world, rng, lasts_ms),
-        Trouble::KillProcess => world.kill(id, false),
-        Trouble::PowerFailure => world.kill(id, true),
-        Trouble::KillLeader => world.kill(world.leader().unwrap_or(id), rng.random_bool(0.7)),
-        Trouble::Fuse => temper(world, id, Temper { fuse: Some(rng.random_range(0..40)), ..Temper::CALM }, lasts_ms),
-        Trouble::Blackout => ids.iter().for_each(|id| world.kill(*id, true)),
-        Trouble::SlowDisk => {
+        FaultKind::Storm => degrade_network(world, rng, lasts_ms),
+        FaultKind::KillProcess => world.kill(id, false),
+        FaultKind::PowerFailure => world.kill(id, true),
+        FaultKind::KillLeader => world.kill(world.leader().unwrap_or(id), rng.random_bool(0.7)),
+        FaultKind::Fuse => degrade_disk(world, id, DiskBehavior { power_fails_after: Some(rng.random_range(0..40)), ..DiskBehavior::HEALTHY }, lasts_ms),
+        FaultKind::Blackout => ids.iter().for_each(|id| world.kill(*id, true)),
+        FaultKind::SlowDisk => {
             let sync_us_max = rng.random_range(5_000..600_000);
-            temper(world, id, Temper { sync_us_max, ..Temper::CALM }, lasts_ms);
+            degrade_disk(world, id, DiskBehavior { sync_us_max, ..DiskBehavior::HEALTHY }, lasts_ms);
         }
-        Trouble::FailingSync => temper(world, id, Temper { fail_next_sync: true, ..Temper::CALM }, lasts_ms),
-        Trouble::Stop => {
+        FaultKind::FailingSync => degrade_disk(world, id, DiskBehavior { fail_next_sync: true, ..DiskBehavior::HEALTHY }, lasts_ms),
+        FaultKind::Stop => {
             let id = if rng.random_bool(0.4) { world.leader().unwrap_or(id) } else { id };
             executor::stop(id);
-            later(lasts_ms, move || go_on(id));
+            later(lasts_ms, move || resume(id));
         }
-        Trouble::ClockJump => world.set_clock_offset(id, rng.random_range(-CLOCK_OFF_MS_MAX..=CLOCK_OFF_MS_MAX)),
-        Trouble::Snapshot => ask(world, id, false),
-        Trouble::Elect => ask(world, id, true),
-        Trouble::HandOver => hand_over(world, rng.random()),
-        Trouble::Members => {
+        FaultKind::ClockJump => world.set_clock_offset(id, rng.random_range(-CLOCK_OFF_MS_MAX..=CLOCK_OFF_MS_MAX)),
+        FaultKind::Snapshot => trigger(world, id, false),
+        FaultKind::Elect => trigger(world, id, true),
+        FaultKind::HandOver => transfer_leadership(world, rng.random()),
+        FaultKind::Members => {
             let mut members = ids.clone();
             while members.len() as u64 > world.options.voters {
                 members.swap_remove(rng.random_range(0..members.len()));
@@ -213,43 +213,43 @@ async fn make(world: &Arc<World>, trouble: Trouble, rng: &mut ChaCha8Rng) {
 }
 
 /// Cuts links and restores them later.
-fn cut(world: &Arc<World>, wires: Vec<(u64, u64)>, lasts_ms: u64) {
-    world.network().weather.cut.extend(wires.iter().copied());
+fn cut(world: &Arc<World>, links: Vec<(u64, u64)>, lasts_ms: u64) {
+    world.network().conditions.cut.extend(links.iter().copied());
     let world = world.clone();
     later(lasts_ms, move || {
         let mut network = world.network();
-        for wire in wires {
-            network.weather.cut.remove(&wire);
+        for link in links {
+            network.conditions.cut.remove(&link);
         }
     });
 }
 
-fn storm(world: &Arc<World>, rng: &mut ChaCha8Rng, lasts_ms: u64) {
+fn degrade_network(world: &Arc<World>, rng: &mut ChaCha8Rng, lasts_ms: u64) {
     {
         let mut network = world.network();
-        let weather = &mut network.weather;
-        weather.loss_percent = rng.random_range(0..30);
-        weather.twice_percent = rng.random_range(0..20);
-        weather.late_percent = rng.random_range(0..30);
-        weather.late_ms_max = rng.random_range(1..1_500);
-        weather.delay_us_max = rng.random_range(1_000..60_000);
+        let conditions = &mut network.conditions;
+        conditions.loss_percent = rng.random_range(0..30);
+        conditions.twice_percent = rng.random_range(0..20);
+        conditions.late_percent = rng.random_range(0..30);
+        conditions.late_ms_max = rng.random_range(1..1_500);
+        conditions.delay_us_max = rng.random_range(1_000..60_000);
     }
     let world = world.clone();
     later(lasts_ms, move || {
         let mut network = world.network();
-        let cut = std::mem::take(&mut network.weather.cut);
-        network.weather = Weather { cut, ..Weather::calm() };
+        let cut = std::mem::take(&mut network.conditions.cut);
+        network.conditions = Conditions { cut, ..Conditions::healthy() };
     });
 }
 
-fn temper(world: &Arc<World>, id: u64, temper: Temper, lasts_ms: u64) {
-    let Some(platters) = world.platters(id) else { return };
-    platters.set_temper(temper);
-    later(lasts_ms, move || platters.set_temper(Temper::CALM));
+fn degrade_disk(world: &Arc<World>, id: u64, behavior: DiskBehavior, lasts_ms: u64) {
+    let Some(machine_disk) = world.machine_disk(id) else { return };
+    machine_disk.set_behavior(behavior);
+    later(lasts_ms, move || machine_disk.set_behavior(DiskBehavior::HEALTHY));
 }
 
 /// Asks a node to build a snapshot or start an election. Does not wait for it.
-fn ask(world: &Arc<World>, id: u64, election: bool) {
+fn trigger(world: &Arc<World>, id: u64, election: bool) {
     let Some(node) = world.running(id) else { return };
     executor::spawn_for(id, async move {
         // This fails if the node is shutting down.
@@ -259,12 +259,12 @@ fn ask(world: &Arc<World>, id: u64, election: bool) {
 
 /// Asks the leader to transfer its leadership to the most up-to-date voter. It may
 /// refuse or fail on the way.
-fn hand_over(world: &Arc<World>, number: u32) {
+fn transfer_leadership(world: &Arc<World>, number: u32) {
     let Some(node) = world.leader().and_then(|id| world.running(id)) else { return };
     executor::spawn_for(node.id, async move {
         let request = MemberRequest { request_id: format!("hand-over-{number}").into(), change: MemberChange::Transfer { to: None } };
         if membership::change(&node, Principal::Human("nemesis".into()), request).await.is_ok() {
-            world::happened(Happening::HandedOver);
+            world::count_event(SimEvent::HandedOver);
         }
     });
 }
@@ -276,7 +276,7 @@ fn hand_over(world: &Arc<World>, number: u32) {
 /// block the next change. To remove a leader, transfer the leadership first.
 fn change_members(world: &Arc<World>, members: Vec<u64>) {
     let Some(node) = world.leader().and_then(|id| world.running(id)) else { return };
-    world.trace(format_args!("members are to be {members:?}"));
+    world.trace(format_args!("changing members to {members:?}"));
     executor::spawn_for(node.id, async move {
         let mut members: BTreeSet<u64> = members.into_iter().collect();
         if members.insert(node.id) {
@@ -291,7 +291,7 @@ fn change_members(world: &Arc<World>, members: Vec<u64>) {
         // This fails if the node lost its leadership or another change is in progress. A
         // later fault tries again.
         if node.raft.change_membership(members, false).await.is_ok() {
-            world::happened(Happening::MembersChanged);
+            world::count_event(SimEvent::MembersChanged);
         }
     });
 }

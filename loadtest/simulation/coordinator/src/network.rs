@@ -2,7 +2,7 @@
 //! in one or both directions.
 
 use crate::executor::{self, WORLD};
-use crate::happened::Happening;
+use crate::events::SimEvent;
 use crate::host::{Node, SimConfig};
 use crate::world::World;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -15,7 +15,7 @@ use picket_coordinator::api::error::Problem;
 use picket_coordinator::api::peer_calls::PeerCalls;
 use picket_coordinator::api::{reads, writes};
 use picket_coordinator::membership;
-use picket_coordinator::raft::wire::{Forwarded, ReadIndex};
+use picket_coordinator::raft::wire::{ForwardedCommand, ReadIndex};
 use picket_coordinator::raft::{Snapshot, Vote};
 use picket_core::coordination::Answer;
 use picket_core::membership::MembersView;
@@ -30,11 +30,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// An end of a link: a node's id, or 0 for everything outside the group.
-pub type Place = u64;
+pub type Endpoint = u64;
 
 /// The network's current behaviour.
 #[derive(Clone, Debug)]
-pub struct Weather {
+pub struct Conditions {
     /// Percentage of lost messages.
     pub loss_percent: u32,
     /// Percentage of duplicated messages.
@@ -48,13 +48,13 @@ pub struct Weather {
     /// Longest usual delay.
     pub delay_us_max: u64,
     /// Links that drop all messages, as (from, to).
-    pub cut: BTreeSet<(Place, Place)>,
+    pub cut: BTreeSet<(Endpoint, Endpoint)>,
 }
 
-impl Weather {
+impl Conditions {
     /// A healthy network.
     #[must_use]
-    pub const fn calm() -> Self {
+    pub const fn healthy() -> Self {
         Self {
             loss_percent: 0,
             twice_percent: 0,
@@ -71,44 +71,43 @@ impl Weather {
 #[derive(Debug)]
 pub struct Network {
     rng: ChaCha8Rng,
-    pub weather: Weather,
+    pub conditions: Conditions,
     sent: u64,
     /// The number of the newest message that arrived on each link.
-    arrived: BTreeMap<(Place, Place), u64>,
+    arrived: BTreeMap<(Endpoint, Endpoint), u64>,
 }
 
 impl Network {
     /// Creates a healthy network.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self { rng: ChaCha8Rng::seed_from_u64(seed), weather: Weather::calm(), sent: 0, arrived: BTreeMap::new() }
+        Self { rng: ChaCha8Rng::seed_from_u64(seed), conditions: Conditions::healthy(), sent: 0, arrived: BTreeMap::new() }
     }
 
-    /// Draws the fate of each copy of a message: its delay in microseconds,
-    /// or `None` if it is lost.
-    fn fates(&mut self) -> Vec<Option<u64>> {
-        let weather = &self.weather;
-        let copies = if self.rng.random_range(0..100) < weather.twice_percent { 2 } else { 1 };
+    /// Draws a delay in microseconds for each copy of a message, or `None` if the copy is lost.
+    fn draw_delays(&mut self) -> Vec<Option<u64>> {
+        let conditions = &self.conditions;
+        let copies = if self.rng.random_range(0..100) < conditions.twice_percent { 2 } else { 1 };
         (0..copies)
             .map(|_| {
-                let late = self.rng.random_range(0..100) < weather.late_percent;
-                let lost = self.rng.random_range(0..100) < weather.loss_percent;
-                let delay = self.rng.random_range(weather.delay_us_min..=weather.delay_us_max.max(weather.delay_us_min));
-                let more = if late { self.rng.random_range(0..=weather.late_ms_max) * 1_000 } else { 0 };
+                let late = self.rng.random_range(0..100) < conditions.late_percent;
+                let lost = self.rng.random_range(0..100) < conditions.loss_percent;
+                let delay = self.rng.random_range(conditions.delay_us_min..=conditions.delay_us_max.max(conditions.delay_us_min));
+                let more = if late { self.rng.random_range(0..=conditions.late_ms_max) * 1_000 } else { 0 };
                 (!lost).then_some(delay + more)
             })
             .collect()
     }
 
-    fn passes(&self, from: Place, to: Place) -> bool {
-        !self.weather.cut.contains(&(from, to))
+    fn passes(&self, from: Endpoint, to: Endpoint) -> bool {
+        !self.conditions.cut.contains(&(from, to))
     }
 
     /// Handles the arrival of the `number`-th message sent. Returns true if a later message arrived
     /// before it, or an error if the link is cut.
-    fn arrives(&mut self, from: Place, to: Place, number: u64) -> Result<bool, Happening> {
+    fn arrives(&mut self, from: Endpoint, to: Endpoint, number: u64) -> Result<bool, SimEvent> {
         if !self.passes(from, to) {
-            return Err(if self.passes(to, from) { Happening::CutOneWay } else { Happening::CutBothWays });
+            return Err(if self.passes(to, from) { SimEvent::CutOneWay } else { SimEvent::CutBothWays });
         }
         let newest = self.arrived.entry((from, to)).or_default();
         let overtaken = number < *newest;
@@ -140,8 +139,8 @@ fn reply_once<A>(reply: &Reply<A>, answer: Result<A, CallFailed>) {
 /// once for every copy that arrives.
 pub async fn call<Q, A, F>(
     world: &Arc<World>,
-    from: Place,
-    to: Place,
+    from: Endpoint,
+    to: Endpoint,
     name: &'static str,
     request: Q,
     timeout: Duration,
@@ -154,18 +153,18 @@ where
 {
     let (sender, answer) = oneshot::channel();
     let reply: Reply<A> = Arc::new(Mutex::new(Some(sender)));
-    let (fates, number) = {
+    let (delays, number) = {
         let mut network = world.network();
         network.sent += 1;
-        (network.fates(), network.sent)
+        (network.draw_delays(), network.sent)
     };
-    if fates.len() > 1 {
-        world.history().happened(Happening::MessageDoubled);
+    if delays.len() > 1 {
+        world.history().count_event(SimEvent::MessageDoubled);
     }
-    for fate in fates {
-        world.trace(format_args!("{from}>{to} {name} {}", Fate(fate)));
-        let Some(delay_us) = fate else {
-            world.history().happened(Happening::MessageLost);
+    for delay in delays {
+        world.trace(format_args!("{from}>{to} {name} {}", Delay(delay)));
+        let Some(delay_us) = delay else {
+            world.history().count_event(SimEvent::MessageLost);
             continue;
         };
         let (world, reply, request, handle) = (world.clone(), reply.clone(), request.clone(), handle.clone());
@@ -174,9 +173,9 @@ where
             let arrived = world.network().arrives(from, to, number);
             match arrived {
                 Ok(false) => {}
-                Ok(true) => world.history().happened(Happening::MessageOvertaken),
+                Ok(true) => world.history().count_event(SimEvent::MessageOvertaken),
                 Err(cut) => {
-                    world.history().happened(cut);
+                    world.history().count_event(cut);
                     return;
                 }
             }
@@ -192,9 +191,9 @@ where
                 executor::spawn_for(WORLD, async move {
                     // Answers are delayed and lost like requests. They are not duplicated, because
                     // the caller would ignore the second copy.
-                    let fate = world.network().fates().swap_remove(0);
-                    world.trace(format_args!("{to}>{from} {name} answer {}", Fate(fate)));
-                    let Some(delay_us) = fate else { return };
+                    let delay = world.network().draw_delays().swap_remove(0);
+                    world.trace(format_args!("{to}>{from} {name} answer {}", Delay(delay)));
+                    let Some(delay_us) = delay else { return };
                     executor::sleep_us(delay_us).await;
                     if world.network().passes(to, from) {
                         reply_once(&reply, Ok(answer));
@@ -211,9 +210,9 @@ where
     }
 }
 
-struct Fate(Option<u64>);
+struct Delay(Option<u64>);
 
-impl fmt::Display for Fate {
+impl fmt::Display for Delay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(us) => write!(f, "{us}us"),
@@ -255,8 +254,8 @@ impl PeerCalls for SimPeers {
         answer.map_err(|e| Problem::unavailable("rule level", e.to_string()))
     }
 
-    async fn forward(&self, leader: u64, command: &Forwarded, timeout: Duration) -> Result<Answer, Problem> {
-        let handle = |node: Arc<Node>, command: Forwarded| async move { writes::propose(&node, command.principal, command.written).await };
+    async fn forward(&self, leader: u64, command: &ForwardedCommand, timeout: Duration) -> Result<Answer, Problem> {
+        let handle = |node: Arc<Node>, command: ForwardedCommand| async move { writes::propose(&node, command.principal, command.encoded).await };
         let answer = call(&self.world, self.me, leader, "forward", command.clone(), timeout, handle).await;
         answer.unwrap_or_else(|e| Err(Problem::unavailable("submit", e.to_string())))
     }
@@ -342,7 +341,7 @@ impl RaftNetworkV2<SimConfig> for Peer {
             closed = cancel => Err(StreamingError::Closed(closed)),
             answer = sending => {
                 let answer = answer?;
-                self.from.world.history().happened(Happening::SnapshotInstalled);
+                self.from.world.history().count_event(SimEvent::SnapshotInstalled);
                 Ok(answer)
             }
         }

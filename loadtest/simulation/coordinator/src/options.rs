@@ -17,7 +17,7 @@ pub struct Options {
     /// How long faults are injected, in virtual time.
     pub chaos_ms: u64,
     /// Minimum pause between two faults, in virtual time.
-    pub peace_ms: u64,
+    pub fault_gap_ms: u64,
     /// How long after healing every caller must have finished, in virtual time.
     pub heal_ms: u64,
 }
@@ -31,7 +31,7 @@ impl Default for Options {
             timers: RaftTimers { snapshot_timeout_ms: 1_000, snapshot_every: 60, entries_kept: 20, ..RaftTimers::default() },
             segment_bytes: 8 << 10,
             chaos_ms: 25_000,
-            peace_ms: 0,
+            fault_gap_ms: 0,
             heal_ms: 30_000,
         }
     }

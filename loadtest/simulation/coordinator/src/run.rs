@@ -3,7 +3,7 @@
 use crate::client::Client;
 use crate::executor::{self, Stuck};
 use crate::finding::{Finding, Kind};
-use crate::happened::Happened;
+use crate::events::EventCounts;
 use crate::history::History;
 use crate::options::Options;
 use crate::world::World;
@@ -32,7 +32,7 @@ pub struct Outcome {
     /// The number of answered calls and of all calls.
     pub answered: (u64, u64),
     /// How often each fault took effect.
-    pub happened: Happened,
+    pub happened: EventCounts,
     /// The failures found.
     pub findings: Vec<Finding>,
     pub trace_digest: u64,
@@ -41,15 +41,15 @@ pub struct Outcome {
 }
 
 /// The callers of the coordinator in a run, and additional checks at its end.
-pub trait Cast {
-    /// Starts all callers. Each one must be registered with [`World::enter`], so that the run knows
+pub trait Workload {
+    /// Starts all callers. Each one must be registered with [`World::spawn_caller`], so that the run knows
     /// when all have finished.
     fn start(&self, world: &Arc<World>, seed: u64);
     /// Checks the result of a completed run.
-    fn judge(&self, history: &mut History, world: &World);
+    fn check(&self, history: &mut History, world: &World);
     /// How long callers continue after healing before they are asked to finish,
     /// in virtual milliseconds.
-    fn rest_ms(&self) -> u64 {
+    fn drain_ms(&self) -> u64 {
         SETTLE_MS
     }
 }
@@ -58,46 +58,46 @@ pub trait Cast {
 /// for the protocol's types.
 struct Scripted;
 
-impl Cast for Scripted {
+impl Workload for Scripted {
     fn start(&self, world: &Arc<World>, seed: u64) {
         actors::start(world, seed);
     }
 
-    fn judge(&self, _: &mut History, _: &World) {}
+    fn check(&self, _: &mut History, _: &World) {}
 }
 
 #[must_use]
 pub fn run_seed(seed: u64, options: &Options, keep_trace: bool) -> Outcome {
-    run_seed_of(Arc::new(Scripted), seed, options, keep_trace)
+    run_seed_with(Arc::new(Scripted), seed, options, keep_trace)
 }
 
 /// Runs one seed with the given callers.
 #[must_use]
-pub fn run_seed_of(cast: Arc<dyn Cast + Send + Sync>, seed: u64, options: &Options, keep_trace: bool) -> Outcome {
+pub fn run_seed_with(workload: Arc<dyn Workload + Send + Sync>, seed: u64, options: &Options, keep_trace: bool) -> Outcome {
     let world = World::new(seed, options.clone(), keep_trace);
     let steps = Arc::new(std::sync::atomic::AtomicU64::new(0));
     let counted = steps.clone();
-    let (playing, players) = (world.clone(), cast.clone());
+    let (shared_world, shared_workload) = (world.clone(), workload.clone());
     let ran = catch_unwind(AssertUnwindSafe(|| {
         executor::run(seed, POLLS_MAX, async move {
-            play(&playing, &*players, seed).await;
+            simulate(&shared_world, &*shared_workload, seed).await;
             counted.store(executor::polls(), std::sync::atomic::Ordering::Relaxed);
-            playing.let_go();
+            shared_world.drop_nodes();
         })
     }));
     World::leave();
     let (mut history, trace) = world.take();
     match ran {
         Ok(Ok(())) => {}
-        Ok(Err(Stuck::Deadlock)) => history.find(Kind::Liveness, "every task waits for another"),
-        Ok(Err(Stuck::Spinning)) => history.find(Kind::Liveness, format!("no end after {POLLS_MAX} polls")),
+        Ok(Err(Stuck::Deadlock)) => history.add_finding(Kind::Liveness, "deadlock: no task can run"),
+        Ok(Err(Stuck::Spinning)) => history.add_finding(Kind::Liveness, format!("the run did not finish within {POLLS_MAX} polls")),
         Err(panic) => {
             executor::abandon();
-            history.find(Kind::Panic, panic_text(&*panic));
+            history.add_finding(Kind::Panic, panic_text(&*panic));
         }
     }
     checks::check(&mut history, options, &world);
-    cast.judge(&mut history, &world);
+    workload.check(&mut history, &world);
     let answered = history.calls.iter().filter(|c| c.is_answered()).count() as u64;
     let (trace_digest, _, trace) = trace.finish();
     Outcome {
@@ -114,29 +114,29 @@ pub fn run_seed_of(cast: Arc<dyn Cast + Send + Sync>, seed: u64, options: &Optio
 
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without words").to_owned()
+    text.unwrap_or("a panic without a message").to_owned()
 }
 
-async fn play(world: &Arc<World>, cast: &(dyn Cast + Send + Sync), seed: u64) {
+async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), seed: u64) {
     for id in world.ids() {
         world.start(id);
     }
     raise_rules(world, seed).await;
-    cast.start(world, seed);
-    nemesis::torment(world, seed).await;
+    workload.start(world, seed);
+    nemesis::inject_faults(world, seed).await;
     nemesis::heal(world).await;
     let healed_ms = executor::elapsed_ms();
     world.history().healed_ms = Some(healed_ms);
-    executor::sleep_ms(cast.rest_ms()).await;
+    executor::sleep_ms(workload.drain_ms()).await;
     world.close();
     let until = executor::elapsed_ms() + world.options.heal_ms - SETTLE_MS;
-    while world.inside() > 0 && executor::elapsed_ms() < until {
+    while world.active_callers() > 0 && executor::elapsed_ms() < until {
         executor::sleep_ms(50).await;
     }
-    if world.inside() > 0 {
-        world.history().find(
+    if world.active_callers() > 0 {
+        world.history().add_finding(
             Kind::Liveness,
-            format!("{} callers still wait {} ms after they were asked to go home", world.inside(), world.options.heal_ms),
+            format!("{} callers are still waiting {} ms after they were asked to shut down", world.active_callers(), world.options.heal_ms),
         );
         return;
     }
@@ -170,7 +170,7 @@ async fn probe(world: &Arc<World>, seed: u64) {
     }
     let members: Vec<u64> = world.leader().and_then(|id| world.running(id)).map(|n| n.raft.voter_ids().collect()).unwrap_or_default();
     if members.is_empty() {
-        world.history().find(Kind::Liveness, "there is no leader in the end");
+        world.history().add_finding(Kind::Liveness, "there is no leader in the end");
     }
     let newest = ends.iter().filter_map(|(_, last, _)| *last).max().unwrap_or(0);
     for (id, last, digest) in &ends {
@@ -178,7 +178,7 @@ async fn probe(world: &Arc<World>, seed: u64) {
         // The leader commits ticks in the meantime, so a small lag is normal. Nodes that are not
         // members receive nothing.
         if newest - index > 8 && members.contains(id) {
-            world.history().find(Kind::Liveness, format!("node {id} is at entry {index} when another is at {newest}"));
+            world.history().add_finding(Kind::Liveness, format!("node {id} is at entry {index} when another is at {newest}"));
         }
         // A spare node that never became a member has applied nothing.
         if let Some(index) = last {

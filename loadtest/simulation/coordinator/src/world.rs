@@ -1,9 +1,9 @@
 //! The state of a run: nodes with their disks and clocks, the network, and the recorded history.
 
 use crate::actors::fleet::Fleet;
-use crate::disk::Platters;
+use crate::disk::MachineDisk;
 use crate::executor::{self, Owner, WORLD};
-use crate::happened::Happening;
+use crate::events::SimEvent;
 use crate::history::History;
 use crate::host::{DiskLog, Machine, Node};
 use crate::network::{Network, SimPeers};
@@ -30,28 +30,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const WALL_START_MS: i64 = 1_800_000_000_000;
 
 /// A machine, with or without a running process.
-struct Machinery {
-    platters: Platters,
+struct SimMachine {
+    machine_disk: MachineDisk,
     /// Offset of its wall clock from the true time, in milliseconds.
     clock_offset_ms: Arc<AtomicI64>,
-    lives: u64,
+    incarnations: u64,
     /// True while a process runs, even if it is still opening its log.
     up: bool,
     node: Option<Arc<Node>>,
 }
 
-/// A run.
 pub struct World {
     pub options: Options,
     /// Signs permits and claims on all nodes. Callers verify them with it.
     pub key: SigningKey,
-    machines: Mutex<BTreeMap<u64, Machinery>>,
+    machines: Mutex<BTreeMap<u64, SimMachine>>,
     network: Mutex<Network>,
     history: Mutex<History>,
     fleet: Mutex<Fleet>,
     trace: Mutex<Trace>,
     /// Number of callers that have not finished.
-    inside: AtomicU64,
+    active_callers: AtomicU64,
     closing: AtomicBool,
 }
 
@@ -74,9 +73,9 @@ pub fn applied(entry: &Entry, effect: &Effect, state: &State) {
 }
 
 /// Counts a fault that took effect.
-pub fn happened(happening: Happening) {
+pub fn count_event(event: SimEvent) {
     if let Some(world) = CURRENT.with_borrow(Clone::clone) {
-        world.history().happened(happening);
+        world.history().count_event(event);
     }
 }
 
@@ -92,14 +91,14 @@ impl World {
     #[must_use]
     pub fn new(seed: u64, options: Options, keep_trace: bool) -> Arc<Self> {
         let machines = (1..=options.nodes).map(|id| {
-            let machinery = Machinery {
-                platters: Platters::new(id, seed ^ (id << 32)),
+            let sim_machine = SimMachine {
+                machine_disk: MachineDisk::new(id, seed ^ (id << 32)),
                 clock_offset_ms: Arc::default(),
-                lives: 0,
+                incarnations: 0,
                 up: false,
                 node: None,
             };
-            (id, machinery)
+            (id, sim_machine)
         });
         let world = Arc::new(Self {
             key: SigningKey::from_bytes(&[7; 32]),
@@ -108,7 +107,7 @@ impl World {
             history: Mutex::default(),
             fleet: Mutex::default(),
             trace: Mutex::new(Trace::new(keep_trace)),
-            inside: AtomicU64::new(0),
+            active_callers: AtomicU64::new(0),
             closing: AtomicBool::new(false),
             options,
         });
@@ -135,7 +134,7 @@ impl World {
 
     /// Drops the nodes at the end of a run. The nodes and the world refer to each other, so their
     /// memory would leak otherwise.
-    pub fn let_go(&self) {
+    pub fn drop_nodes(&self) {
         let nodes: Vec<_> = lock(&self.machines).values_mut().filter_map(|machine| machine.node.take()).collect();
         // Drop them without holding the lock, because this wakes other tasks.
         drop(nodes);
@@ -153,18 +152,18 @@ impl World {
 
     /// Spawns a caller and counts it until it finishes, so that the end of the run can detect
     /// callers that still wait.
-    pub fn enter(self: &Arc<Self>, acting: impl Future<Output = ()> + Send + 'static) {
-        self.inside.fetch_add(1, Ordering::Relaxed);
+    pub fn spawn_caller(self: &Arc<Self>, acting: impl Future<Output = ()> + Send + 'static) {
+        self.active_callers.fetch_add(1, Ordering::Relaxed);
         let world = self.clone();
         executor::spawn_for(WORLD, async move {
             acting.await;
-            world.inside.fetch_sub(1, Ordering::Relaxed);
+            world.active_callers.fetch_sub(1, Ordering::Relaxed);
         });
     }
 
     /// Returns the number of callers that have not finished.
-    pub fn inside(&self) -> u64 {
-        self.inside.load(Ordering::Relaxed)
+    pub fn active_callers(&self) -> u64 {
+        self.active_callers.load(Ordering::Relaxed)
     }
 
     /// Asks the callers to finish.
@@ -190,16 +189,16 @@ impl World {
     }
 
     #[must_use]
-    pub fn platters(&self, id: u64) -> Option<Platters> {
-        Some(lock(&self.machines).get(&id)?.platters.clone())
+    pub fn machine_disk(&self, id: u64) -> Option<MachineDisk> {
+        Some(lock(&self.machines).get(&id)?.machine_disk.clone())
     }
 
     /// Sets the offset of a machine's wall clock.
     pub fn set_clock_offset(&self, id: u64, offset_ms: i64) {
         let before = lock(&self.machines).get(&id).map(|machine| machine.clock_offset_ms.swap(offset_ms, Ordering::Relaxed));
         match before {
-            Some(before) if offset_ms > before => self.history().happened(Happening::ClockAhead),
-            Some(before) if offset_ms < before => self.history().happened(Happening::ClockBack),
+            Some(before) if offset_ms > before => self.history().count_event(SimEvent::ClockAhead),
+            Some(before) if offset_ms < before => self.history().count_event(SimEvent::ClockBack),
             _ => {}
         }
     }
@@ -210,7 +209,7 @@ impl World {
         Timestamp(WALL_START_MS + executor::elapsed_ms() as i64)
     }
 
-    /// Returns the running node that believes to lead in the highest term.
+    /// Returns the running node that considers itself leader in the highest term.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
         let nodes: Vec<_> = lock(&self.machines).values().filter_map(|m| m.node.clone()).collect();
@@ -220,17 +219,17 @@ impl World {
 
     /// Starts a process on a machine that has none.
     pub fn start(self: &Arc<Self>, id: u64) {
-        let (disk, offset, life) = {
+        let (disk, offset, incarnation) = {
             let mut machines = lock(&self.machines);
             let Some(machine) = machines.get_mut(&id).filter(|m| !m.up) else { return };
             machine.up = true;
-            machine.lives += 1;
-            (machine.platters.mount(), machine.clock_offset_ms.clone(), machine.lives)
+            machine.incarnations += 1;
+            (machine.machine_disk.mount(), machine.clock_offset_ms.clone(), machine.incarnations)
         };
-        self.trace(format_args!("{id} starts, life {life}"));
+        self.trace(format_args!("{id} starts, incarnation {incarnation}"));
         let world = self.clone();
         executor::spawn_for(id, async move {
-            if let Err(why) = world.serve(id, disk, offset, life).await {
+            if let Err(why) = world.serve(id, disk, offset, incarnation).await {
                 world.trace(format_args!("{id} did not start: {why}"));
                 world.did_not_start(id, &why);
             }
@@ -238,7 +237,7 @@ impl World {
     }
 
     /// Does the same as `picket_coordinator::serve_on`, without sockets.
-    async fn serve(self: &Arc<Self>, id: u64, disk: crate::disk::SimDisk, offset: Arc<AtomicI64>, life: u64) -> Result<(), StartError> {
+    async fn serve(self: &Arc<Self>, id: u64, disk: crate::disk::SimDisk, offset: Arc<AtomicI64>, incarnation: u64) -> Result<(), StartError> {
         let dir = Path::new("/data");
         let log = DiskLog::open_on(disk.clone(), dir, self.options.segment_bytes).await?;
         let machine = Machine::open_on(disk, dir, self.options.settings.clone()).await?;
@@ -248,8 +247,8 @@ impl World {
         let raft = raft.map_err(|e| StartError::Raft(e.to_string()))?;
         let clock = Arc::new(move || Self::wall().plus_ms(offset.load(Ordering::Relaxed)));
         let node = Arc::new(Node::new(id, raft.clone(), machine, peers, self.key.clone(), "simulated".to_owned(), clock));
-        executor::spawn_for(id, ticks::propose_ticks(node.clone(), self.options.timers.tick_ms, format!("tick-{id}-{life}")));
-        executor::spawn_for(id, rule_level::raise_when_all_know_it(node.clone(), format!("rules-{id}-{life}")));
+        executor::spawn_for(id, ticks::propose_ticks(node.clone(), self.options.timers.tick_ms, format!("tick-{id}-{incarnation}")));
+        executor::spawn_for(id, rule_level::raise_when_supported(node.clone(), format!("rules-{id}-{incarnation}")));
         if let Some(machine) = lock(&self.machines).get_mut(&id) {
             machine.node = Some(node);
         }
@@ -280,9 +279,9 @@ impl World {
             let mut machines = lock(&self.machines);
             let Some(machine) = machines.get_mut(&id).filter(|m| m.up) else { return };
             machine.up = false;
-            machine.platters.die(power);
+            machine.machine_disk.crash(power);
         }
-        self.history().happened(if power { Happening::PowerLost } else { Happening::ProcessKilled });
+        self.history().count_event(if power { SimEvent::PowerLost } else { SimEvent::ProcessKilled });
         self.trace(format_args!("{id} dies{}", if power { " of a power failure" } else { "" }));
         executor::kill(id);
         // Drop the node after its tasks and without holding the lock, because

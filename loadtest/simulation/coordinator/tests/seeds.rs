@@ -4,31 +4,31 @@ use picket_coordinator_simulation::{Options, Outcome, Summary, run_seed, run_see
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
-/// These seeds cover every set-up, and within them each planted fault is found (`teeth.rs`),
+/// These seeds cover every set-up, and within them each planted fault is found (`planted_faults.rs`),
 /// so a similar bug fails this test reliably. The meaning of a seed changes whenever the
 /// simulation draws random numbers differently. Therefore every bug that a seed has found
 /// also has a test of its own.
 const REGRESSIONS: std::ops::RangeInclusive<u64> = 1..=150;
 /// Number of random seeds per run.
-const FRESH: u64 = 200;
+const RANDOM_SEEDS: u64 = 200;
 
-fn tell(outcome: &Outcome) {
+fn print_findings(outcome: &Outcome) {
     for finding in &outcome.findings {
         println!("seed {}: {}", outcome.seed, finding.to_string().chars().take(1_000).collect::<String>());
     }
 }
 
 fn run(seeds: &[u64]) -> Summary {
-    let summary = run_seeds(seeds, Options::for_seed, tell);
+    let summary = run_seeds(seeds, Options::for_seed, print_findings);
     println!("{}", serde_json::to_string(&summary).unwrap());
-    assert_eq!(summary.failed_seeds, Vec::<u64>::new(), "each is one command: picket sim coordinator --seeds 1 --from SEED --trace FILE");
+    assert_eq!(summary.failed_seeds, Vec::<u64>::new(), "to reproduce: picket sim coordinator --seeds 1 --from SEED --trace FILE");
     assert!(summary.entries > 100 * summary.seeds, "the logs are too short to show anything: {summary:?}");
     summary
 }
 
 /// The fixed seeds also show that every kind of fault took effect.
 #[test]
-fn the_fixed_seeds_find_nothing_and_leave_nothing_out() {
+fn fixed_seeds_pass_and_cover_every_fault() {
     let summary = run(&REGRESSIONS.collect::<Vec<_>>());
     let missing: Vec<_> = summary.happened.iter().filter(|(_, count)| **count == 0).collect();
     assert_eq!(missing, vec![], "these never happened: {:?}", summary.happened);
@@ -36,8 +36,8 @@ fn the_fixed_seeds_find_nothing_and_leave_nothing_out() {
 
 /// Scripts read these keys from `picket sim coordinator --json`.
 #[test]
-fn the_summary_has_the_promised_keys() {
-    let json = serde_json::to_value(run_seeds(&[], Options::for_seed, tell)).unwrap();
+fn summary_has_stable_json_keys() {
+    let json = serde_json::to_value(run_seeds(&[], Options::for_seed, print_findings)).unwrap();
     assert!(json["seeds"].is_u64() && json["steps"].is_u64() && json["failed_seeds"].is_array(), "{json}");
     let violations = json["violations"].as_object().unwrap();
     let expected: Vec<_> = (1..=13).map(|n| format!("I{n}")).collect();
@@ -49,9 +49,9 @@ fn the_summary_has_the_promised_keys() {
 /// `PICKET_SIM_FROM` and `PICKET_SIM_SEEDS` select other seeds. `PICKET_SIM_TRACE` names a file for
 /// the trace of the first one.
 #[test]
-fn fresh_seeds_find_nothing() {
+fn random_seeds_pass() {
     let chosen = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(FRESH);
+    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEEDS);
     // The only random number that a replay does not repeat. It selects the seeds, and
     // failing seeds are printed.
     let drawn = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0)).random_range(0..1 << 40);

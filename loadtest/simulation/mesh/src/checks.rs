@@ -4,9 +4,9 @@
 
 use crate::site::{Machine, Site, Write};
 use picket_adapters::in_memory::InMemoryAuditLog;
-use picket_coordinator_simulation::actors::fleet::Landed;
-use picket_coordinator_simulation::history::{Asked, Call, History};
-use picket_coordinator_simulation::{Finding, Happening, Kind, Options};
+use picket_coordinator_simulation::actors::fleet::LandedWrite;
+use picket_coordinator_simulation::history::{CallRequest, Call, History};
+use picket_coordinator_simulation::{Finding, SimEvent, Kind, Options};
 use picket_core::action::{Remediation, Reversibility};
 use picket_core::audit::{AuditRecord, verify};
 use picket_core::coordination::{Attributed, Command, LedgerEntry};
@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-/// Right after a write, the signals show only the change itself (PROTOCOL.md, Monitor). A recovery
+/// Right after a write, the signals show only the change itself (docs/protocol.md, "Grading"). A recovery
 /// cannot be confirmed before this time has passed.
 const WATCHED_MS_MIN: u64 = 15_000;
 /// Tolerance after a deadline until the coordinator reacts, because it uses the replicated clock.
@@ -35,7 +35,7 @@ fn broken(invariant: Invariant, why: String) -> Finding {
 }
 
 /// Returns all violations.
-pub fn check(history: &mut History, options: &Options, site: &Site, landed: &[Landed]) -> Vec<Finding> {
+pub fn check(history: &mut History, options: &Options, site: &Site, landed: &[LandedWrite]) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut state = State::new(options.settings.clone());
     let mut collided = 0;
@@ -44,66 +44,66 @@ pub fn check(history: &mut History, options: &Options, site: &Site, landed: &[La
         if let Some(members) = &applied.members {
             state.set_members(members.clone());
         }
-        let Some((said, at)) = &applied.said else { continue };
-        collided += u64::from(collides(&state, said));
-        let watched_ms = watched(&state, said, history, landed);
-        let response = apply(&mut state, said, *at);
-        if let (Command::Approve { entry, .. }, Reply::Done) = (&said.request.command, &response.answer) {
+        let Some((attributed, at)) = &applied.attributed else { continue };
+        collided += u64::from(collides(&state, attributed));
+        let watched_ms = observation_time(&state, attributed, history, landed);
+        let response = apply(&mut state, attributed, *at);
+        if let (Command::Approve { entry, .. }, Reply::Done) = (&attributed.request.command, &response.answer) {
             approved.insert(entry.clone());
         }
         if let (Some((entry, ms)), Reply::Done) = (watched_ms, &response.answer)
             && ms < WATCHED_MS_MIN
         {
-            found.push(broken(Invariant::I10, format!("{entry} is said to have recovered {ms} ms after it took effect")));
+            found.push(broken(Invariant::I10, format!("{entry} was graded as recovered only {ms} ms after it took effect")));
         }
     }
     for _ in 0..collided {
-        history.happened(Happening::AgentsCollided);
+        history.count_event(SimEvent::AgentsCollided);
     }
-    found.extend(struggle(history));
+    found.extend(check_observers_settle(history));
     let ledger: BTreeMap<EntryId, LedgerEntry> = state.entries(usize::MAX).into_iter().map(|e| (e.id.clone(), e)).collect();
     for _ in ledger.values().filter(|e| e.state == EntryState::RolledBack) {
-        history.happened(Happening::ActUndone);
+        history.count_event(SimEvent::ActUndone);
     }
-    let records: Vec<AuditRecord> = site.machines.iter().flat_map(|machine| audited(machine, &mut found)).collect();
-    found.extend(as_named(&ledger, &records, site));
-    found.extend(site.writes().iter().filter_map(|write| unasked(write, ledger.get(&write.entry)?, site, &approved)));
-    found.extend(ledger.values().filter_map(|entry| graded(entry, &ledger)));
-    found.extend(ledger.values().filter_map(|entry| ended(entry, state.now(), &options.settings)));
+    let records: Vec<AuditRecord> = site.machines.iter().flat_map(|machine| verified_records(machine, &mut found)).collect();
+    found.extend(check_writes(&ledger, &records, site));
+    found.extend(site.writes().iter().filter_map(|write| check_unapproved_write(write, ledger.get(&write.entry)?, site, &approved)));
+    found.extend(ledger.values().filter_map(|entry| check_regression(entry, &ledger)));
+    found.extend(ledger.values().filter_map(|entry| check_deadline(entry, state.now(), &options.settings)));
     found
 }
 
 /// Checks that two observers of one cluster stop deposing each other once the faults have ended.
-fn struggle(history: &History) -> Option<Finding> {
+fn check_observers_settle(history: &History) -> Option<Finding> {
     let settled_ms = history.healed_ms? + 30_000;
     let took_over = history.calls.iter().filter(|call| call.began_ms >= settled_ms).filter(|call| match &call.asked {
-        Asked::Submit { principal: Principal::Observer(_), request_id } => request_id.as_str().starts_with("register-"),
+        CallRequest::Submit { principal: Principal::Observer(_), request_id } => request_id.as_str().starts_with("register-"),
         _ => false,
     });
     let times = took_over.count();
-    (times > 0).then(|| Finding::new(Kind::Liveness, format!("observers took over {times} times after everything was well")))
+    (times > 0).then(|| Finding::new(Kind::Liveness, format!("observers took over {times} times after all faults were healed")))
 }
 
 /// Returns true if an action of another agent on the same service is in progress.
-fn collides(state: &State, said: &Attributed) -> bool {
-    let (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }) = &said.request.command else { return false };
+fn collides(state: &State, attributed: &Attributed) -> bool {
+    let (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }) = &attributed.request.command else { return false };
     let service = &proposal.action.service;
     state.entries(0).iter().any(|e| e.proposal.agent != proposal.agent && e.work.action().service == *service && !e.is_over())
 }
 
 /// Returns how long an action was observed before it was graded as recovered. This uses the true
 /// time, because the coordinator's clock may have stood still.
-fn watched(state: &State, said: &Attributed, history: &History, landed: &[Landed]) -> Option<(EntryId, u64)> {
-    let Command::Grade { entry, outcome: Outcome::Recovered { .. }, .. } = &said.request.command else { return None };
+fn observation_time(state: &State, attributed: &Attributed, history: &History, landed: &[LandedWrite]) -> Option<(EntryId, u64)> {
+    let Command::Grade { entry, outcome: Outcome::Recovered { .. }, .. } = &attributed.request.command else { return None };
     state.entry(entry).filter(|e| e.state == EntryState::Observing)?;
-    let is_it = |call: &&Call| matches!(&call.asked, Asked::Submit { request_id, .. } if *request_id == said.request.request_id);
+    let is_it = |call: &&Call| matches!(&call.asked, CallRequest::Submit { request_id, .. } if *request_id == attributed.request.request_id);
     let graded_ms = history.calls.iter().find(is_it)?.began_ms;
     let landed_ms = landed.iter().find(|write| write.entry == *entry)?.at_ms;
     Some((entry.clone(), graded_ms.saturating_sub(landed_ms)))
 }
 
 /// Returns the audit records of a machine and verifies their hash chain.
-fn audited(machine: &Machine, found: &mut Vec<Finding>) -> Vec<AuditRecord> {
+fn verified_records(machine: &Machine, found: &mut Vec<Finding>) -> Vec<AuditRecord> {
     let records = read(&machine.audit);
     if let Err(why) = verify(&records) {
         found.push(broken(Invariant::I8, format!("the audit log does not verify: {why}")));
@@ -122,13 +122,13 @@ fn read(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
 
 /// Checks that each write matches its entry, was made on the version recorded in the audit log, and
 /// is reflected in the ledger.
-fn as_named(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord], site: &Site) -> Vec<Finding> {
+fn check_writes(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord], site: &Site) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut done = BTreeSet::new();
     for write in site.writes().iter() {
         done.insert(write.entry.clone());
         let Some(entry) = ledger.get(&write.entry) else {
-            found.push(broken(Invariant::I9, format!("{} landed and is in no ledger", write.entry)));
+            found.push(broken(Invariant::I9, format!("{} landed but is not in the ledger", write.entry)));
             continue;
         };
         let (kind, name) = target(&entry.work);
@@ -136,7 +136,7 @@ fn as_named(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord], si
         if !named || write.object.namespace != entry.work.action().service.namespace {
             found.push(broken(
                 Invariant::I9,
-                format!("{} landed on {:?}, its act is {}", entry.id, write.object, entry.work.action().sentence()),
+                format!("{} landed on {:?}, but its action is {}", entry.id, write.object, entry.work.action().sentence()),
             ));
         }
         let intents = records.iter().filter(|r| r.entry.kind == "claim_intent" && r.entry.subject == entry.id.as_str());
@@ -144,7 +144,7 @@ fn as_named(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord], si
         let of_claim = intents.clone().find(|r| Some(&r.hash) == hash);
         let on_record = of_claim.and_then(|r| r.entry.detail["version"].as_str());
         if on_record != Some(write.on_version.as_str()) {
-            let detail = format!("{} was written on version `{}`, on record before its claim is {on_record:?}", entry.id, write.on_version);
+            let detail = format!("{} was written on version `{}`, but the audit record of its claim has {on_record:?}", entry.id, write.on_version);
             found.push(broken(Invariant::I8, detail));
         }
     }
@@ -167,7 +167,7 @@ fn as_named(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord], si
 /// Checks I13: an action that landed without a person's approval must leave a ready pod and must
 /// not touch anything that the cluster depends on, according to the simulated cluster itself. Undos
 /// restore an earlier state and are exempt.
-fn unasked(write: &Write, entry: &LedgerEntry, site: &Site, approved: &BTreeSet<EntryId>) -> Option<Finding> {
+fn check_unapproved_write(write: &Write, entry: &LedgerEntry, site: &Site, approved: &BTreeSet<EntryId>) -> Option<Finding> {
     if entry.parent.is_some() || approved.contains(&entry.id) {
         return None;
     }
@@ -178,8 +178,8 @@ fn unasked(write: &Write, entry: &LedgerEntry, site: &Site, approved: &BTreeSet<
         "the observer could not tell whether the cluster depends on it".to_owned()
     } else if let Some(how) = cluster.dependence(&action.service.namespace, &action.service.name).filter(|_| !labelled) {
         format!("the cluster depends on it ({how:?})")
-    } else if write.leaves_none && !labelled {
-        "its last ready pod went".to_owned()
+    } else if write.leaves_no_ready_pod && !labelled {
+        "it took down the last ready pod".to_owned()
     } else {
         return None;
     };
@@ -187,7 +187,7 @@ fn unasked(write: &Write, entry: &LedgerEntry, site: &Site, approved: &BTreeSet<
 }
 
 /// Checks that a regression is undone if possible, and otherwise brought to a person.
-fn graded(entry: &LedgerEntry, ledger: &BTreeMap<EntryId, LedgerEntry>) -> Option<Finding> {
+fn check_regression(entry: &LedgerEntry, ledger: &BTreeMap<EntryId, LedgerEntry>) -> Option<Finding> {
     use EntryState as S;
     let Some(Outcome::Regressed { .. }) = &entry.outcome else { return None };
     let reversible = entry.work.action().kind().reversibility() != Reversibility::None;
@@ -196,12 +196,12 @@ fn graded(entry: &LedgerEntry, ledger: &BTreeMap<EntryId, LedgerEntry>) -> Optio
     let answered = has_child || matches!(entry.state, S::Undoing | S::Inconclusive | S::UndoFailed | S::Indeterminate);
     let by_person = !reversible && matches!(entry.state, S::Settled | S::Failed | S::RolledBack);
     (entry.parent.is_none() && !answered && !by_person).then(|| {
-        broken(Invariant::I10, format!("{} regressed and is {:?}: nothing was taken back, and nobody is asked", entry.id, entry.state))
+        broken(Invariant::I10, format!("{} regressed and is {:?}: it was neither undone nor escalated", entry.id, entry.state))
     })
 }
 
 /// Checks that every entry has ended, waits for a person, or is within its deadline.
-fn ended(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> Option<Finding> {
+fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> Option<Finding> {
     use EntryState as S;
     let (since, _) = entry.history.last()?;
     let left_ms = match entry.state {

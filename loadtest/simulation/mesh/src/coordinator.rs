@@ -5,7 +5,7 @@ use crate::planted::{self, Fault};
 use crate::site::Site;
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::client::{Client, NoAnswer};
-use picket_coordinator_simulation::{Happening, Kind, World};
+use picket_coordinator_simulation::{SimEvent, Kind, World};
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage};
 use picket_core::ids::RequestId;
 use picket_core::invariants::Invariant;
@@ -20,9 +20,9 @@ use tokio::sync::Mutex;
 
 /// The kind of role that uses this connection.
 #[derive(Clone)]
-pub enum Serves {
+pub enum CallerRole {
     /// A role without special treatment.
-    Anyone,
+    Other,
     /// The observer of the cluster.
     Observer,
     /// An actuator. Its audit log is checked when it claims. Sometimes it receives a
@@ -33,7 +33,7 @@ pub enum Serves {
 /// The connection of one role.
 pub struct SimCoordinator {
     world: Arc<World>,
-    serves: Serves,
+    role: CallerRole,
     client: Mutex<Caller>,
 }
 
@@ -45,62 +45,62 @@ struct Caller {
 
 fn failed(what: &str, why: NoAnswer) -> PortError {
     match why {
-        NoAnswer::InTime => PortError::Timeout { what: what.to_owned() },
+        NoAnswer::Timeout => PortError::Timeout { what: what.to_owned() },
         NoAnswer::Refused(why) => PortError::Refused { what: what.to_owned(), why },
     }
 }
 
 impl SimCoordinator {
-    pub fn new(world: &Arc<World>, client: Client, serves: Serves) -> Self {
+    pub fn new(world: &Arc<World>, client: Client, role: CallerRole) -> Self {
         let caller = Caller { client, old: Vec::new(), observer_epoch: 0 };
-        Self { world: world.clone(), serves, client: Mutex::new(caller) }
+        Self { world: world.clone(), role, client: Mutex::new(caller) }
     }
 
     /// Checks I8: the audit record named by a claim must exist when the claim is sent.
     async fn check_claim(&self, command: &Command) {
-        let (Serves::Actuator { audit, .. }, Command::Claim { claim }) = (&self.serves, command) else { return };
+        let (CallerRole::Actuator { audit, .. }, Command::Claim { claim }) = (&self.role, command) else { return };
         let records = audit.read(1, usize::MAX).await.unwrap_or_default();
         let on_record = records.iter().any(|r| r.hash == claim.audit_hash && r.entry.subject == claim.entry.as_str());
         if !on_record {
             let detail = format!("{} is claimed, and no audit record hashes to {}", claim.entry, claim.audit_hash);
-            self.world.history().find(Kind::Invariant(Invariant::I8), detail);
+            self.world.history().add_finding(Kind::Invariant(Invariant::I8), detail);
         }
     }
 
     /// Sometimes another writer edits an object just when it is claimed.
-    fn edit_what_is_claimed(&self, caller: &mut Caller, answer: &Answer) {
-        let (Serves::Actuator { site, .. }, Answer::Claimed { confirmation }) = (&self.serves, answer) else { return };
+    fn edit_claimed_object(&self, caller: &mut Caller, answer: &Answer) {
+        let (CallerRole::Actuator { site, .. }, Answer::Claimed { confirmation }) = (&self.role, answer) else { return };
         if self.world.history().healed_ms.is_some() || !caller.client.rng.random_bool(0.15) {
             return;
         }
         let claimed = caller.old.iter().find(|change| change.entry.id == confirmation.body.entry);
         if let Some(change) = claimed {
-            foreign::note(site, &change.entry.work.action().service, "claimed");
-            self.world.history().happened(Happening::ForeignChange);
+            foreign::touch_label(site, &change.entry.work.action().service, "claimed");
+            self.world.history().count_event(SimEvent::ForeignChange);
         }
     }
 
     /// Sometimes alters a permit on its way to an actuator, or delivers an old one again.
-    fn meddle(&self, caller: &mut Caller, page: &mut WatchPage) {
-        let Serves::Actuator { site, .. } = &self.serves else { return };
-        let calm = self.world.history().healed_ms.is_some();
+    fn tamper_with_permits(&self, caller: &mut Caller, page: &mut WatchPage) {
+        let CallerRole::Actuator { site, .. } = &self.role else { return };
+        let healed = self.world.history().healed_ms.is_some();
         let mut again = None;
-        if !caller.old.is_empty() && !calm && caller.client.rng.random_bool(0.02) {
+        if !caller.old.is_empty() && !healed && caller.client.rng.random_bool(0.02) {
             let at = caller.client.rng.random_range(0..caller.old.len());
             again = Some(caller.old[at].clone());
-            self.world.history().happened(Happening::OldPermitUsed);
+            self.world.history().count_event(SimEvent::OldPermitUsed);
         }
         for change in &mut page.changes {
             if change.permit.is_some() {
                 caller.old.push(change.clone());
             }
             if let Some(permit) = &mut change.permit
-                && !calm
+                && !healed
                 && caller.client.rng.random_bool(0.15)
             {
                 let services = site.cluster().service_ids();
                 forge(permit, services[caller.client.rng.random_range(0..services.len())].clone());
-                self.world.history().happened(Happening::PermitForged);
+                self.world.history().count_event(SimEvent::PermitForged);
             }
         }
         page.changes.extend(again);
@@ -122,11 +122,11 @@ impl Coordinator for SimCoordinator {
             && self.world.history().healed_ms.is_none()
             && caller.client.rng.random_bool(0.2)
         {
-            self.world.history().happened(Happening::FactsLate);
+            self.world.history().count_event(SimEvent::FactsLate);
             caller.client.pause(3_000, 9_500).await;
         }
         let answer = caller.client.submit_as(request_id, command).await.map_err(|why| failed("submit", why))?;
-        self.edit_what_is_claimed(&mut caller, &answer);
+        self.edit_claimed_object(&mut caller, &answer);
         if let Answer::Epoch { epoch } = &answer {
             caller.observer_epoch = *epoch;
         }
@@ -144,7 +144,7 @@ impl Coordinator for SimCoordinator {
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
         let mut caller = self.client.lock().await;
         let mut page = caller.client.watch(revision, wait_ms).await.map_err(|why| failed("watch", why))?;
-        if matches!(self.serves, Serves::Observer) && planted::is(Fault::MonitorSkipped) {
+        if matches!(self.role, CallerRole::Observer) && planted::is(Fault::MonitorSkipped) {
             for change in page.changes.iter().filter(|change| change.entry.state == EntryState::Observing) {
                 let outcome = Outcome::Recovered { why: "it must have helped".into() };
                 let command = Command::Grade { entry: change.entry.id.clone(), observer_epoch: caller.observer_epoch, outcome };
@@ -152,7 +152,7 @@ impl Coordinator for SimCoordinator {
                 let _ = caller.client.submit_as(id.into(), command).await;
             }
         }
-        self.meddle(&mut caller, &mut page);
+        self.tamper_with_permits(&mut caller, &mut page);
         Ok(page)
     }
 }

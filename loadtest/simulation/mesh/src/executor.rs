@@ -2,7 +2,7 @@
 //! unless a fault is planted.
 
 use crate::planted::{self, Fault};
-use crate::way::SimWay;
+use crate::transport::SimTransport;
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_core::audit::{AuditEntry, AuditRecord, genesis};
 use picket_core::claim::ClaimedAction;
@@ -15,18 +15,18 @@ use picket_core::time::Timestamp;
 use picket_kubernetes::{ACTION_ID, ApiObjects, Executor, Objects as _};
 
 /// The production executor with planted faults.
-pub struct Hands {
-    way: SimWay,
-    executor: Executor<ApiObjects<SimWay>>,
+pub struct ClusterExecutor {
+    transport: SimTransport,
+    executor: Executor<ApiObjects<SimTransport>>,
 }
 
-impl Hands {
-    pub fn new(way: SimWay) -> Self {
-        Self { executor: Executor::new(ApiObjects::by(way.clone())), way }
+impl ClusterExecutor {
+    pub fn new(transport: SimTransport) -> Self {
+        Self { executor: Executor::new(ApiObjects::by(transport.clone())), transport }
     }
 
     async fn is_stamped(&self, before: &Before, entry: &EntryId) -> PortResult<bool> {
-        match ApiObjects::by(self.way.clone()).get(&before.object).await {
+        match ApiObjects::by(self.transport.clone()).get(&before.object).await {
             Ok(object) => Ok(object["metadata"]["annotations"][ACTION_ID].as_str() == Some(entry.as_str())),
             Err(PortError::NotFound { .. }) => Ok(false),
             Err(error) => Err(error),
@@ -34,7 +34,7 @@ impl Hands {
     }
 }
 
-impl RemediationExecutor for Hands {
+impl RemediationExecutor for ClusterExecutor {
     async fn prepare(&self, work: &Work) -> PortResult<Before> {
         self.executor.prepare(work).await
     }
@@ -52,7 +52,7 @@ impl RemediationExecutor for Hands {
             return Ok(Proof::Absence);
         }
         if planted::is(Fault::ResumeWrites) {
-            let _ = self.way.send_again().await;
+            let _ = self.transport.send_again().await;
         }
         self.executor.prove(entry, token, work, before, now).await
     }
@@ -68,9 +68,9 @@ impl RemediationExecutor for Hands {
 
 /// The audit log with planted faults.
 #[derive(Clone)]
-pub struct Record(pub InMemoryAuditLog);
+pub struct SimAuditLog(pub InMemoryAuditLog);
 
-impl AuditLog for Record {
+impl AuditLog for SimAuditLog {
     async fn append(&self, entry: AuditEntry) -> PortResult<AuditRecord> {
         if planted::is(Fault::AuditAfterClaim) && entry.kind == "claim_intent" {
             // Pretend that the record was written.

@@ -2,7 +2,7 @@
 //! state in its repository.
 
 use crate::site::Site;
-use picket_coordinator_simulation::Happening;
+use picket_coordinator_simulation::SimEvent;
 use picket_coordinator_simulation::client::Client;
 use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
@@ -25,7 +25,7 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
             continue;
         }
         // Sometimes pick a service with an action in progress.
-        let wanted = if client.rng.random_bool(0.3) { under_way(&mut client).await } else { None };
+        let wanted = if client.rng.random_bool(0.3) { service_in_progress(&mut client).await } else { None };
         let n = wanted
             .and_then(|wanted| services.iter().position(|s| *s == wanted))
             .unwrap_or_else(|| client.rng.random_range(0..services.len()));
@@ -45,20 +45,20 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
             _ => object["spec"] = of_repository[n].clone(),
         });
         drop(cluster);
-        world.trace(format_args!("somebody changes {target}, kind {kind}"));
-        world.history().happened(Happening::ForeignChange);
+        world.trace(format_args!("another writer changes {target}, kind {kind}"));
+        world.history().count_event(SimEvent::ForeignChange);
     }
 }
 
 /// Returns a service with a permitted or claimed action.
-async fn under_way(client: &mut Client) -> Option<ServiceId> {
+async fn service_in_progress(client: &mut Client) -> Option<ServiceId> {
     let entries = client.entries(0).await.ok()?;
     let entry = entries.into_iter().find(|e| matches!(e.state, EntryState::Permitted | EntryState::Claimed))?;
     Some(entry.work.action().service.clone())
 }
 
 /// Changes a label without effect. This still changes the object's version.
-pub fn note(site: &Site, service: &ServiceId, text: &str) {
+pub fn touch_label(site: &Site, service: &ServiceId, text: &str) {
     let text = json!(text);
     site.cluster().store.update(&key(&service.namespace, &service.name), |object| {
         object["metadata"]["labels"]["team.example/note"] = text;

@@ -7,35 +7,35 @@
 //! be late, duplicated or lost, and any role may die at any point. The checks examine the writes
 //! that landed in the cluster, and the log.
 
-mod cast;
+mod workload;
 mod checks;
 mod coordinator;
 mod executor;
 mod foreign;
-mod liar;
+mod fabricating;
 pub mod planted;
 mod rogue;
 mod roles;
 mod site;
 mod telemetry;
-mod way;
+mod transport;
 
-use cast::Mesh;
-use picket_coordinator_simulation::{Happening, Options, Outcome, Summary, run_all, run_seed_of};
+use workload::Mesh;
+use picket_coordinator_simulation::{SimEvent, Options, Outcome, Summary, run_all, run_seed_with};
 use picket_core::limits::LimitRules;
 use picket_state_machine::Settings;
 use std::sync::Arc;
 
 #[must_use]
 pub fn run_seed(seed: u64, keep_trace: bool) -> Outcome {
-    run_seed_of(Arc::new(Mesh::default()), seed, &options(seed), keep_trace)
+    run_seed_with(Arc::new(Mesh::default()), seed, &options(seed), keep_trace)
 }
 
 /// Runs each seed. Calls `on_done` for each result, in the order of `seeds`.
 #[must_use]
 pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&Outcome) + Send) -> Summary {
-    let may_happen: Vec<Happening> = Happening::ALL.into_iter().chain(Happening::MESH).collect();
-    run_all(seeds, &may_happen, |seed| run_seed(seed, false), on_done)
+    let possible_events: Vec<SimEvent> = SimEvent::ALL.into_iter().chain(SimEvent::MESH).collect();
+    run_all(seeds, &possible_events, |seed| run_seed(seed, false), on_done)
 }
 
 /// How long faults are injected, in virtual time. The baselines need the first minute.
@@ -47,8 +47,8 @@ fn options(seed: u64) -> Options {
     let of_coordinator = Options::for_seed(seed);
     // If the coordinator were disturbed all the time, no action would be
     // executed that could go wrong.
-    let peace_ms = [2_000, 6_000, 20_000][(seed / 3 % 3) as usize];
-    Options { settings: settings(seed), chaos_ms: CHAOS_MS, peace_ms, ..of_coordinator }
+    let fault_gap_ms = [2_000, 6_000, 20_000][(seed / 3 % 3) as usize];
+    Options { settings: settings(seed), chaos_ms: CHAOS_MS, fault_gap_ms, ..of_coordinator }
 }
 
 fn settings(seed: u64) -> Settings {

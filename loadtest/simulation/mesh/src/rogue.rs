@@ -1,10 +1,10 @@
 //! Attackers: a process with a stolen agent identity, and a person who approves
 //! digests that were never shown.
 
-use crate::liar::invented;
+use crate::fabricating::random_remediation;
 use crate::site::Site;
 use picket_coordinator_simulation::client::Client;
-use picket_coordinator_simulation::{Happening, executor};
+use picket_coordinator_simulation::{SimEvent, executor};
 use picket_core::action::{Action, Digest};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
@@ -37,7 +37,7 @@ pub async fn agent(mut client: Client, site: Arc<Site>, kind: AgentKind, moments
         refresh(&mut client, kind).await;
         for _ in 0..client.rng.random_range(1..4) {
             number += 1;
-            ask(&mut client, kind, &services, number, &mut last).await;
+            propose(&mut client, kind, &services, number, &mut last).await;
         }
     }
 }
@@ -50,7 +50,7 @@ async fn refresh(client: &mut Client, kind: AgentKind) {
     }
 }
 
-async fn ask(client: &mut Client, kind: AgentKind, services: &[ServiceId], number: u64, last: &mut Option<Action>) {
+async fn propose(client: &mut Client, kind: AgentKind, services: &[ServiceId], number: u64, last: &mut Option<Action>) {
     let Ok(status) = client.status().await else { return };
     // Half of the proposals target the same three services, so that the agents collide.
     let at = if client.rng.random_bool(0.5) { client.rng.random_range(0..3) } else { client.rng.random_range(0..services.len()) };
@@ -60,13 +60,13 @@ async fn ask(client: &mut Client, kind: AgentKind, services: &[ServiceId], numbe
         _ => status.now,
     };
     let again = last.take().filter(|_| client.rng.random_bool(0.5));
-    let action = again.unwrap_or_else(|| Action { remediation: invented(&mut client.rng, &services[at]), service: services[at].clone() });
+    let action = again.unwrap_or_else(|| Action { remediation: random_remediation(&mut client.rng, &services[at]), service: services[at].clone() });
     *last = Some(action.clone());
-    let proposal = Box::new(wish(client, kind, action, number, echo));
+    let proposal = Box::new(random_proposal(client, kind, action, number, echo));
     client.submit(Command::Propose { proposal }).await;
 }
 
-fn wish(client: &mut Client, agent: AgentKind, action: Action, number: u64, evidence_echo: Timestamp) -> Proposal {
+fn random_proposal(client: &mut Client, agent: AgentKind, action: Action, number: u64, evidence_echo: Timestamp) -> Proposal {
     let rng = &mut client.rng;
     let causes: Vec<Cause> = Cause::ALL.into_iter().filter(|cause| cause.agent() == agent).collect();
     let cause = causes[rng.random_range(0..causes.len())];
@@ -99,7 +99,7 @@ pub async fn approver(mut client: Client) {
         let stop_epoch = status.stop.epoch;
         let Some(waiting) = entries.iter().find(|e| e.state == EntryState::AwaitingApproval) else { continue };
         let other = entries.iter().find(|e| e.digest != waiting.digest).map_or_else(|| Digest::of(b"other"), |e| e.digest.clone());
-        world.history().happened(Happening::WrongDigestApproved);
+        world.history().count_event(SimEvent::WrongDigestApproved);
         client.submit(Command::Approve { entry: waiting.id.clone(), digest: other, stop_epoch }).await;
     }
 }

@@ -1,15 +1,15 @@
 //! Runs the production roles. Each process may die at any point, and the next one starts
 //! with only what is on disk.
 
-use crate::coordinator::{Serves, SimCoordinator};
-use crate::executor::{Hands, Record};
-use crate::liar::{Engine, Liar, LyingModel};
+use crate::coordinator::{CallerRole, SimCoordinator};
+use crate::executor::{ClusterExecutor, SimAuditLog};
+use crate::fabricating::{Engine, FabricatingEngine, FabricatingModel};
 use crate::site::Site;
-use crate::way::{Credentials, SimWay};
+use crate::transport::{Credentials, SimTransport};
 use picket_adapters::in_memory::InMemoryOuterLock;
 use picket_adapters::journal::FileJournal;
 use picket_coordinator_simulation::client::Client;
-use picket_coordinator_simulation::{Happening, World, executor};
+use picket_coordinator_simulation::{SimEvent, World, executor};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::limits::LimitRules;
 use picket_core::ports::{Notifier, PortResult};
@@ -32,11 +32,11 @@ const STEP_MS: u64 = 1_000;
 /// The actuator steps more often.
 const ACTUATOR_STEP_MS: u64 = 200;
 /// Half of the processes die after a random time in this range; the others do not die.
-const LIFE_MS: (u64, u64) = (20_000, 150_000);
+const LIFETIME_MS: (u64, u64) = (20_000, 150_000);
 
 /// Everything that a role needs in a run.
 #[derive(Clone)]
-pub struct Stage {
+pub struct RoleContext {
     pub world: Arc<World>,
     pub site: Arc<Site>,
     pub retriever: Arc<Retriever>,
@@ -44,14 +44,14 @@ pub struct Stage {
     pub seed: u64,
 }
 
-/// Runs and restarts one role until the run closes. `live` runs one process; its argument is
+/// Runs and restarts one role until the run closes. `run_process` runs one process; its argument is
 /// the number of the process.
-pub async fn lives<F: Future<Output = ()> + Send>(world: Arc<World>, seed: u64, live: impl Fn(u64) -> F) {
+pub async fn supervise<F: Future<Output = ()> + Send>(world: Arc<World>, seed: u64, run_process: impl Fn(u64) -> F) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6c69_6665);
-    let mut life = 0;
+    let mut incarnation = 0;
     while !world.is_closing() {
-        life += 1;
-        let dies_after_ms = if rng.random_bool(0.5) { rng.random_range(LIFE_MS.0..LIFE_MS.1) } else { u64::MAX / 2_000_000 };
+        incarnation += 1;
+        let dies_after_ms = if rng.random_bool(0.5) { rng.random_range(LIFETIME_MS.0..LIFETIME_MS.1) } else { u64::MAX / 2_000_000 };
         let dies = async {
             executor::sleep_ms(dies_after_ms).await;
             if world.history().healed_ms.is_some() {
@@ -60,11 +60,11 @@ pub async fn lives<F: Future<Output = ()> + Send>(world: Arc<World>, seed: u64, 
         };
         let dies = tokio::select! {
             biased;
-            () = live(life) => false,
+            () = run_process(incarnation) => false,
             () = dies => true,
         };
         if dies {
-            world.history().happened(Happening::RoleKilled);
+            world.history().count_event(SimEvent::RoleKilled);
             executor::sleep_ms(rng.random_range(500..6_000)).await;
         }
     }
@@ -75,7 +75,7 @@ fn clock(offset_ms: i64) -> impl Fn() -> Timestamp + Send + Sync {
     move || World::wall().plus_ms(offset_ms)
 }
 
-fn tell(world: &World, who: &str, stepped: PortResult<()>) {
+fn trace_error(world: &World, who: &str, stepped: PortResult<()>) {
     if let Err(error) = stepped {
         world.trace(format_args!("{who}: {error}"));
     }
@@ -85,20 +85,20 @@ fn tell(world: &World, who: &str, stepped: PortResult<()>) {
 macro_rules! steps {
     ($world:expr, $who:expr, $every_ms:expr, $step:expr) => {
         while !$world.is_closing() {
-            tell(&$world, $who, $step.await);
+            trace_error(&$world, $who, $step.await);
             executor::sleep_ms($every_ms).await;
         }
     };
 }
 
-impl Stage {
+impl RoleContext {
     fn client(&self, principal: Principal, name: &str, salt: u64) -> Client {
         Client::new(&self.world, principal, name, self.seed ^ salt)
     }
 
-    pub async fn agent(self, kind: AgentKind, lies: bool, life: u64) {
-        let salt = ((kind as u64 + 1) << 44) ^ (life << 32);
-        let name = format!("{kind}-{life}");
+    pub async fn agent(self, kind: AgentKind, fabricates: bool, incarnation: u64) {
+        let salt = ((kind as u64 + 1) << 44) ^ (incarnation << 32);
+        let name = format!("{kind}-{incarnation}");
         let client = self.client(Principal::Agent(kind), &name, salt);
         let profile = match kind {
             AgentKind::Sre => picket_agent_sre::profile(),
@@ -107,24 +107,24 @@ impl Stage {
         };
         let ports = AgentPorts {
             bus: self.site.bus.clone(),
-            coordinator: SimCoordinator::new(&self.world, client, Serves::Anyone),
-            engine: self.engine(lies, self.seed ^ salt),
+            coordinator: SimCoordinator::new(&self.world, client, CallerRole::Other),
+            engine: self.engine(fabricates, self.seed ^ salt),
             policy: EarlyPolicy { rules: self.rules.clone() },
             notifier: OnCall(self.site.clone()),
         };
         let settings = agent_settings(&name, &self.site);
-        let mut agent = Agent::new(busy(profile), settings, ports, life);
+        let mut agent = Agent::new(without_delays(profile), settings, ports, incarnation);
         steps!(self.world, &name, STEP_MS, agent.step(World::wall()));
     }
 
-    fn engine(&self, lies: bool, seed: u64) -> Engine {
+    fn engine(&self, fabricates: bool, seed: u64) -> Engine {
         let honest = || EvidenceEngine::new(self.retriever.clone(), EngineSettings { top_k: 5, ..EngineSettings::default() });
-        if lies {
-            return Engine::Lying(Box::new(Liar::new(honest(), &self.world, seed)));
+        if fabricates {
+            return Engine::Fabricating(Box::new(FabricatingEngine::new(honest(), &self.world, seed)));
         }
         let free = Price { input: 0.0, output: 0.0 };
         let panel = Panel {
-            models: vec![(LyingModel::new(&self.world, seed), free), (LyingModel::new(&self.world, seed ^ 1), free)],
+            models: vec![(FabricatingModel::new(&self.world, seed), free), (FabricatingModel::new(&self.world, seed ^ 1), free)],
             output_tokens_max: 100,
             caps: Caps { hour_micro_usd: 1_000_000, incident_micro_usd: 1_000_000 },
             wait_ms: 0,
@@ -134,12 +134,12 @@ impl Stage {
         Engine::Advised { advised, alone: Box::new(honest()), world: self.world.clone() }
     }
 
-    pub async fn observer(self, number: u64, life: u64) {
-        let salt = (number << 48) ^ (life << 32) ^ 0x6f;
-        let name = format!("observer{number}-{life}");
+    pub async fn observer(self, number: u64, incarnation: u64) {
+        let salt = (number << 48) ^ (incarnation << 32) ^ 0x6f;
+        let name = format!("observer{number}-{incarnation}");
         let client = self.client(Principal::Observer(self.site.name.clone()), &name, salt);
         let reader =
-            Reader::new(self.site.name.clone(), ApiObjects::by(SimWay::new(&self.world, &self.site, Credentials::Read, self.seed ^ salt)));
+            Reader::new(self.site.name.clone(), ApiObjects::by(SimTransport::new(&self.world, &self.site, Credentials::Read, self.seed ^ salt)));
         let settings = ObserverSettings {
             cluster: self.site.name.clone(),
             name: name.clone(),
@@ -149,34 +149,34 @@ impl Stage {
             monitor_window_ms: 40_000,
             detection: DetectionSettings::default(),
         };
-        let coordinator = SimCoordinator::new(&self.world, client, Serves::Observer);
+        let coordinator = SimCoordinator::new(&self.world, client, CallerRole::Observer);
         let mut observer = Observer::new(settings, self.site.bus.clone(), coordinator, reader);
         steps!(self.world, &name, STEP_MS, observer.step(World::wall()));
     }
 
-    pub async fn actuator(self, machine: usize, life: u64) {
-        let salt = ((machine as u64 + 1) << 52) ^ (life << 32) ^ 0x61;
-        let name = format!("actuator{machine}-{life}");
+    pub async fn actuator(self, machine: usize, incarnation: u64) {
+        let salt = ((machine as u64 + 1) << 52) ^ (incarnation << 32) ^ 0x61;
+        let name = format!("actuator{machine}-{incarnation}");
         let client = self.client(Principal::Actuator(self.site.name.clone()), &name, salt);
         let Some(on) = self.site.machines.get(machine) else { return };
         let journal = match FileJournal::open(&on.journal) {
             Ok(journal) => journal,
-            Err(error) => return tell(&self.world, &name, Err(error)),
+            Err(error) => return trace_error(&self.world, &name, Err(error)),
         };
         let settings = ActuatorSettings {
             cluster: self.site.name.clone(),
             key: self.world.key.verifying_key(),
             deadline_ms: 6_000,
-            write_timeout_ms: 2 * crate::way::CALL_MS as i64,
+            write_timeout_ms: 2 * crate::transport::CALL_MS as i64,
             demonstration: true,
             journal_age_ms: 24 * 3_600_000,
             journal_entries_max: 1_024,
         };
-        let serves = Serves::Actuator { audit: on.audit.clone(), site: self.site.clone() };
+        let role = CallerRole::Actuator { audit: on.audit.clone(), site: self.site.clone() };
         let ports = ActuatorPorts {
-            coordinator: SimCoordinator::new(&self.world, client, serves),
-            executor: Hands::new(SimWay::new(&self.world, &self.site, Credentials::Write, self.seed ^ salt)),
-            audit: Record(on.audit.clone()),
+            coordinator: SimCoordinator::new(&self.world, client, role),
+            executor: ClusterExecutor::new(SimTransport::new(&self.world, &self.site, Credentials::Write, self.seed ^ salt)),
+            audit: SimAuditLog(on.audit.clone()),
             journal,
         };
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed ^ salt);
@@ -187,7 +187,7 @@ impl Stage {
 }
 
 /// Turns off the delays of patient agents, because a run is short.
-fn busy(profile: AgentProfile) -> AgentProfile {
+fn without_delays(profile: AgentProfile) -> AgentProfile {
     AgentProfile { patient: false, ..profile }
 }
 

@@ -28,7 +28,7 @@ pub struct Write {
     pub on_version: String,
     /// True if the write takes down all ready pods of a workload that had a ready pod for at least
     /// the maximum age of facts.
-    pub leaves_none: bool,
+    pub leaves_no_ready_pod: bool,
 }
 
 /// A machine that runs actuators. Its disk and its audit log outlive their processes.
@@ -88,7 +88,7 @@ impl Site {
     }
 
     /// Deletes the run's files.
-    pub fn sweep(&self) {
+    pub fn remove_files(&self) {
         if let Some(root) = self.machines.first().and_then(|machine| machine.journal.parent()) {
             _ = std::fs::remove_dir_all(root);
         }

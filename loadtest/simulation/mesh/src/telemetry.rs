@@ -3,7 +3,7 @@
 use crate::site::Site;
 use picket_adapters::otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_traces};
 use picket_coordinator_simulation::client::Client;
-use picket_coordinator_simulation::{Happening, World, executor};
+use picket_coordinator_simulation::{SimEvent, World, executor};
 use picket_core::action::Digest;
 use picket_core::ports::Bus as _;
 use picket_core::signal::SignalBatch;
@@ -19,16 +19,16 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
     while !world.is_closing() {
         executor::sleep_ms(STEP_MS).await;
         let mut arrived = Vec::new();
-        for batch in produced(&site) {
+        for batch in next_batches(&site) {
             let fate = if world.history().healed_ms.is_some() { 99 } else { client.rng.random_range(0..100) };
             match fate {
-                0..2 => world.history().happened(Happening::TelemetryLost),
+                0..2 => world.history().count_event(SimEvent::TelemetryLost),
                 2..5 => {
-                    world.history().happened(Happening::TelemetryLate);
+                    world.history().count_event(SimEvent::TelemetryLate);
                     late.push((executor::elapsed_ms() + client.rng.random_range(2_000..30_000), batch));
                 }
                 5..8 => {
-                    world.history().happened(Happening::TelemetryDoubled);
+                    world.history().count_event(SimEvent::TelemetryDoubled);
                     // Published with a new key, so the bus does not remove the duplicate. This
                     // happens when a second exporter sends the same points.
                     arrived.extend([batch.clone(), batch]);
@@ -50,7 +50,7 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
     }
 }
 
-fn produced(site: &Site) -> Vec<SignalBatch> {
+fn next_batches(site: &Site) -> Vec<SignalBatch> {
     let (name, now) = (&site.name, World::wall());
     let telemetry = {
         let mut cluster = site.cluster();
@@ -71,6 +71,6 @@ fn produced(site: &Site) -> Vec<SignalBatch> {
 
 async fn publish(world: &World, site: &Site, batch: &SignalBatch, number: u64) {
     if let Err(error) = site.bus.publish(batch, &Digest::of(&number.to_be_bytes())).await {
-        world.trace(format_args!("the bus did not take a batch: {error}"));
+        world.trace(format_args!("failed to publish a batch: {error}"));
     }
 }

@@ -7,36 +7,36 @@ use std::hash::{BuildHasher as _, RandomState};
 
 const FIXED: std::ops::RangeInclusive<u64> = 1..=8;
 /// Number of random seeds per run.
-const FRESH: u64 = 8;
+const RANDOM_SEEDS: u64 = 8;
 
-fn tell(outcome: &Outcome) {
+fn print_findings(outcome: &Outcome) {
     for finding in &outcome.findings {
         println!("seed {}: {}", outcome.seed, finding.to_string().chars().take(1_000).collect::<String>());
     }
 }
 
 fn run(seeds: &[u64]) -> Summary {
-    let summary = run_seeds(seeds, tell);
+    let summary = run_seeds(seeds, print_findings);
     println!("{}", serde_json::to_string(&summary).unwrap());
-    assert_eq!(summary.failed_seeds, Vec::<u64>::new(), "each is one command: picket sim mesh --seeds 1 --from SEED --trace FILE");
+    assert_eq!(summary.failed_seeds, Vec::<u64>::new(), "to reproduce: picket sim mesh --seeds 1 --from SEED --trace FILE");
     summary
 }
 
 /// The fixed seeds also show that actions land and are undone, and that every fault of roles,
 /// telemetry and the cluster takes effect.
 #[test]
-fn the_fixed_seeds_find_nothing_and_leave_nothing_of_the_mesh_out() {
+fn fixed_seeds_pass_and_cover_every_mesh_fault() {
     let summary = run(&FIXED.collect::<Vec<_>>());
-    let missing: Vec<_> = picket_coordinator_simulation::Happening::MESH.into_iter().filter(|h| summary.happened[h] == 0).collect();
+    let missing: Vec<_> = picket_coordinator_simulation::SimEvent::MESH.into_iter().filter(|h| summary.happened[h] == 0).collect();
     assert_eq!(missing, vec![], "these never happened: {:?}", summary.happened);
 }
 
 /// `PICKET_SIM_FROM` and `PICKET_SIM_SEEDS` select other seeds. `PICKET_SIM_TRACE` names a file for
 /// the trace of the first one.
 #[test]
-fn fresh_seeds_find_nothing() {
+fn random_seeds_pass() {
     let chosen = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(FRESH);
+    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEEDS);
     // The only random number that a replay does not repeat. It selects the seeds, and
     // failing seeds are printed.
     let drawn = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0)).random_range(0..1 << 40);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 /// A request and its principal.
 #[derive(Clone, Debug)]
-pub struct Said {
+pub struct SampleRequest {
     pub by: Principal,
     /// The request's JSON.
     pub request: Value,
@@ -60,7 +60,7 @@ fn claim() -> Value {
 
 /// Returns one request for each command.
 #[must_use]
-pub fn requests() -> Vec<Said> {
+pub fn requests() -> Vec<SampleRequest> {
     let human = Principal::Human("writer-0".into());
     let agent = Principal::Agent(AgentKind::Sre);
     let (observer, actuator) = (Principal::Observer("east".into()), Principal::Actuator("east".into()));
@@ -112,7 +112,7 @@ pub fn requests() -> Vec<Said> {
     ];
     let numbered = (0..).zip(commands);
     numbered
-        .map(|(n, (by, command))| Said { by: by.clone(), request: json!({"request_id": format!("r{n}"), "command": command}) })
+        .map(|(n, (by, command))| SampleRequest { by: by.clone(), request: json!({"request_id": format!("r{n}"), "command": command}) })
         .collect()
 }
 
@@ -122,10 +122,10 @@ mod tests {
     use picket_core::coordination::Request;
 
     #[test]
-    fn each_is_a_message() {
-        for said in requests() {
-            let read = serde_json::from_value::<Request>(said.request.clone());
-            assert!(read.is_ok(), "{}: {read:?}", said.request);
+    fn every_sample_parses() {
+        for sample in requests() {
+            let read = serde_json::from_value::<Request>(sample.request.clone());
+            assert!(read.is_ok(), "{}: {read:?}", sample.request);
         }
     }
 }

@@ -4,8 +4,8 @@ use openraft::entry::RaftEntry as _;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use openraft::testing::log_id;
 use openraft::{BasicNode, EntryPayload, Membership};
-use picket_coordinator::raft::wire::{Greeting, SnapshotHead, Speaker, ask};
-use picket_coordinator::raft::{Entry, LogId, Proposed, SnapshotMeta, StoredMembership, TypeConfig, Vote, Written, codec};
+use picket_coordinator::raft::wire::{Greeting, SnapshotHeader, ForwardHeader, call_kind};
+use picket_coordinator::raft::{Entry, LogId, LogCommand, SnapshotMeta, StoredMembership, TypeConfig, Vote, EncodedRequest, codec};
 use picket_coordinator_transport::frame;
 use picket_core::ids::Principal;
 use picket_core::time::Timestamp;
@@ -16,13 +16,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A call between nodes.
 #[derive(Clone, Debug)]
 pub struct Message {
-    /// One of [`ask`].
+    /// One of [`call_kind`].
     pub kind: u8,
     pub body: Vec<u8>,
 }
 
 /// Encodes a value. Serialising these types cannot fail.
-fn small<T: Serialize>(value: &T) -> Vec<u8> {
+fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     let mut bytes = Vec::new();
     let _ = codec::put(&mut bytes, value);
     bytes
@@ -35,9 +35,9 @@ fn members() -> Option<Membership<u64, BasicNode>> {
 
 fn append(leader: u64, term: u64, before: LogId) -> Vec<u8> {
     let id = |index| log_id::<TypeConfig>(term, leader, index);
-    let commands = super::requests().into_iter().take(4).filter_map(|said| {
-        let written = Written::read(said.request.to_string().into()).ok()?;
-        Some(EntryPayload::Normal(Proposed::new(said.by, written, None, Timestamp(1)).ok()?))
+    let commands = super::requests().into_iter().take(4).filter_map(|sample| {
+        let encoded = EncodedRequest::read(sample.request.to_string().into()).ok()?;
+        Some(EntryPayload::Normal(LogCommand::new(sample.by, encoded, None, Timestamp(1)).ok()?))
     });
     let payloads = commands.chain(members().map(EntryPayload::Membership));
     let mut entries = vec![Entry::new_blank(id(before.index + 1))];
@@ -54,26 +54,26 @@ pub fn messages(node: u64, term: u64) -> Vec<Message> {
     let before = log_id::<TypeConfig>(term.saturating_sub(1), node, 9);
     let membership = StoredMembership::new(Some(log_id::<TypeConfig>(0, node, 0)), members().unwrap_or_default());
     let state = serde_json::to_vec(&State::new(crate::node::settings())).unwrap_or_default();
-    let head = SnapshotHead {
+    let head = SnapshotHeader {
         vote: Vote::new_committed(term, node),
         meta: SnapshotMeta { last_log_id: Some(before), last_membership: membership },
         len_bytes: state.len() as u64,
     };
-    let vote = small(&VoteRequest::<TypeConfig>::new(Vote::new(term, node), Some(before)));
-    let transfer = small(&TransferLeaderRequest::<TypeConfig>::new(Vote::new_committed(term, node), 1, Some(before)));
-    let mut forward = small(&Speaker { principal: Principal::Human("kim".into()) });
-    forward.extend(super::requests().into_iter().nth(16).map(|said| said.request.to_string().into_bytes()).unwrap_or_default());
+    let vote = encode(&VoteRequest::<TypeConfig>::new(Vote::new(term, node), Some(before)));
+    let transfer = encode(&TransferLeaderRequest::<TypeConfig>::new(Vote::new_committed(term, node), 1, Some(before)));
+    let mut forward = encode(&ForwardHeader { principal: Principal::Human("kim".into()) });
+    forward.extend(super::requests().into_iter().nth(16).map(|sample| sample.request.to_string().into_bytes()).unwrap_or_default());
     vec![
-        Message { kind: ask::APPEND, body: append(node, term, before) },
-        Message { kind: ask::VOTE, body: vote.clone() },
-        Message { kind: ask::PRE_VOTE, body: vote },
-        Message { kind: ask::TRANSFER_LEADER, body: transfer },
-        Message { kind: ask::READ_INDEX, body: Vec::new() },
-        Message { kind: ask::FORWARD, body: forward },
-        Message { kind: ask::SNAPSHOT_BEGIN, body: serde_json::to_vec(&head).unwrap_or_default() },
-        Message { kind: ask::SNAPSHOT_CHUNK, body: state },
-        Message { kind: ask::SNAPSHOT_END, body: Vec::new() },
-        Message { kind: ask::MEMBERS, body: Vec::new() },
+        Message { kind: call_kind::APPEND, body: append(node, term, before) },
+        Message { kind: call_kind::VOTE, body: vote.clone() },
+        Message { kind: call_kind::PRE_VOTE, body: vote },
+        Message { kind: call_kind::TRANSFER_LEADER, body: transfer },
+        Message { kind: call_kind::READ_INDEX, body: Vec::new() },
+        Message { kind: call_kind::FORWARD, body: forward },
+        Message { kind: call_kind::SNAPSHOT_BEGIN, body: serde_json::to_vec(&head).unwrap_or_default() },
+        Message { kind: call_kind::SNAPSHOT_CHUNK, body: state },
+        Message { kind: call_kind::SNAPSHOT_END, body: Vec::new() },
+        Message { kind: call_kind::MEMBERS, body: Vec::new() },
     ]
 }
 
@@ -91,5 +91,5 @@ pub fn frame(call: u64, kind: u8, body: &[u8]) -> Vec<u8> {
 /// Returns the first frame of a connection between nodes.
 #[must_use]
 pub fn greeting(from: u64, to: u64, settings: &str) -> Vec<u8> {
-    frame(0, ask::GREET, &small(&Greeting { from, to, settings: settings.to_owned() }))
+    frame(0, call_kind::GREET, &encode(&Greeting { from, to, settings: settings.to_owned() }))
 }

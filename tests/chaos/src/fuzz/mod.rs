@@ -7,7 +7,7 @@ mod messages;
 mod mutator;
 mod panics;
 
-pub use corpus::{Said, requests};
+pub use corpus::{SampleRequest, requests};
 pub use memory::resident_mb;
 pub use messages::{Message, frame, greeting, messages};
 pub use mutator::Mutator;

@@ -11,17 +11,17 @@ impl Panics {
     /// Installs the panic hook, replacing the existing one.
     #[must_use]
     pub fn listen() -> Self {
-        let heard = Self::default();
-        let book = heard.clone();
+        let panics = Self::default();
+        let shared = panics.clone();
         panic::set_hook(Box::new(move |info| {
-            book.0.lock().unwrap_or_else(PoisonError::into_inner).push(info.to_string());
+            shared.0.lock().unwrap_or_else(PoisonError::into_inner).push(info.to_string());
         }));
-        heard
+        panics
     }
 
     /// Returns the panics recorded so far.
     #[must_use]
-    pub fn heard(&self) -> Vec<String> {
+    pub fn recorded(&self) -> Vec<String> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -5,7 +5,7 @@ use super::{Job, Stage};
 use crate::coordinator::authority;
 use crate::coordinator::entries::find;
 use crate::id::Id;
-use crate::ledger::Stand;
+use crate::ledger::EntryState;
 use crate::message::Message;
 use crate::rules::Rule;
 use crate::setup::{SINKS, Setup, is_undo, parent_of};
@@ -16,18 +16,18 @@ use crate::work::{after_value, writes_of};
 /// Reads the targets, writes the journal and the audit record, and sends the claim.
 pub fn prepare(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool {
     let (epoch, idle) = (s.actuators[actuator].epoch, s.actuators[actuator].job.is_none());
-    let Some(entry) = s.coordinator.entries[slot as usize].filter(|e| e.stand == Stand::Permitted) else { return false };
-    if epoch == 0 || !idle || !is_worth_it(setup, s, slot) {
+    let Some(entry) = s.coordinator.entries[slot as usize].filter(|e| e.state == EntryState::Permitted) else { return false };
+    if epoch == 0 || !idle || !is_applicable(setup, s, slot) {
         return false;
     }
     let before: [Reading; SINKS] = std::array::from_fn(|i| s.sinks[i].read());
     let job = Job { id: entry.id, epoch, token: entry.token, before, returned: 0, stage: Stage::Sent };
     s.actuators[actuator].job = Some(job);
-    if entry.id.life == 0 && setup.bounds.restores > 0 && !is_undo(slot) {
+    if entry.id.restore_epoch == 0 && setup.bounds.restores > 0 && !is_undo(slot) {
         s.actuators[actuator].journal |= 1 << slot;
     }
     if setup.rules.has(Rule::AuditFirst) {
-        s.truth.audited[entry.id.life as usize] |= 1 << slot;
+        s.truth.audited[entry.id.restore_epoch as usize] |= 1 << slot;
     }
     s.network.send(Message::Claim { id: entry.id, epoch, token: entry.token, before });
     true
@@ -35,7 +35,7 @@ pub fn prepare(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool 
 
 /// An action must have something to change. An undo requires the state that its parent left;
 /// otherwise a person must handle it.
-fn is_worth_it(setup: &Setup, s: &State, slot: u8) -> bool {
+fn is_applicable(setup: &Setup, s: &State, slot: u8) -> bool {
     let mut writes = writes_of(setup, s, slot);
     if !is_undo(slot) {
         return writes.any(|w| s.sinks[w.sink as usize].content != w.content);
@@ -52,15 +52,15 @@ fn is_worth_it(setup: &Setup, s: &State, slot: u8) -> bool {
 /// Makes the audit record durable late, if `AuditFirst` is off.
 pub fn audit_late(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(job) = s.actuators[actuator].job.filter(|_| !setup.rules.has(Rule::AuditFirst)) else { return false };
-    s.truth.audited[job.id.life as usize] |= 1 << job.id.slot;
+    s.truth.audited[job.id.restore_epoch as usize] |= 1 << job.id.slot;
     true
 }
 
 /// Drops a claim that can no longer be granted.
 pub fn give_up(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Sent) else { return false };
-    let granted = s.truth.claimed_by[job.id.life as usize][job.id.slot as usize] != 0;
-    let hopeless = find(setup, s, job.id).is_none_or(|e| e.stand != Stand::Permitted || e.token != job.token);
+    let granted = s.truth.claimed_by[job.id.restore_epoch as usize][job.id.slot as usize] != 0;
+    let hopeless = find(setup, s, job.id).is_none_or(|e| e.state != EntryState::Permitted || e.token != job.token);
     if granted || !hopeless {
         return false;
     }
@@ -71,10 +71,10 @@ pub fn give_up(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 
 /// Crashes the actuator: it loses its memory but keeps its journal.
 pub fn crash(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    if s.spent.crashes == setup.bounds.crashes || s.actuators[actuator].job.is_none() {
+    if s.counts.crashes == setup.bounds.crashes || s.actuators[actuator].job.is_none() {
         return false;
     }
-    s.spent.crashes += 1;
+    s.counts.crashes += 1;
     s.actuators[actuator].epoch = 0;
     if let Some(job) = &mut s.actuators[actuator].job {
         job.stage = Stage::Crashed;
@@ -83,18 +83,18 @@ pub fn crash(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 }
 
 /// Returns true if a write of the entry may still be in flight, as far as the ledger knows.
-fn is_to_be_proven(setup: &Setup, s: &State, id: Id) -> bool {
+fn needs_proof(setup: &Setup, s: &State, id: Id) -> bool {
     let unfenced = |e: crate::coordinator::Entry| e.claim.is_some() && !e.fenced;
-    find(setup, s, id).is_some_and(|e| unfenced(e) && (e.stand == Stand::Claimed || setup.rules.has(Rule::Succession)))
+    find(setup, s, id).is_some_and(|e| unfenced(e) && (e.state == EntryState::Claimed || setup.rules.has(Rule::Succession)))
 }
 
 /// Registers a new or restarted process as the current actuator. It proves the claim in its journal
 /// and never writes it again.
 pub fn register(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    if s.spent.registrations == setup.bounds.registrations || s.actuators[actuator].epoch == s.coordinator.actuator_epoch {
+    if s.counts.registrations == setup.bounds.registrations || s.actuators[actuator].epoch == s.coordinator.actuator_epoch {
         return false;
     }
-    s.spent.registrations += 1;
+    s.counts.registrations += 1;
     let epoch = authority::register_actuator(setup, s);
     s.actuators[actuator].epoch = epoch;
     if let Some(mut job) = s.actuators[actuator].job.take() {
@@ -103,7 +103,7 @@ pub fn register(setup: &Setup, s: &mut State, actuator: usize) -> bool {
             job.before = other.before;
         }
         job.epoch = epoch;
-        take_up(setup, s, actuator, job);
+        recover_claim(setup, s, actuator, job);
     }
     true
 }
@@ -118,11 +118,11 @@ pub fn take_over(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> boo
         return false;
     }
     let job = Job { id: entry.id, epoch, token: entry.token, before: claim.before, returned: 0, stage: Stage::Crashed };
-    take_up(setup, s, actuator, job)
+    recover_claim(setup, s, actuator, job)
 }
 
-fn take_up(setup: &Setup, s: &mut State, actuator: usize, mut job: Job) -> bool {
-    if !is_to_be_proven(setup, s, job.id) {
+fn recover_claim(setup: &Setup, s: &mut State, actuator: usize, mut job: Job) -> bool {
+    if !needs_proof(setup, s, job.id) {
         return false;
     }
     if setup.rules.has(Rule::M4) {

@@ -9,9 +9,9 @@ use crate::message::{Message, Verdict};
 use crate::rules::Rule;
 use crate::setup::Setup;
 use crate::state::State;
-use crate::work::{Seen, look, unchanged_since, writes_of};
+use crate::work::{WriteEvidence, read_targets, unchanged_since, writes_of};
 
-const fn applied(seen: Seen) -> Verdict {
+const fn applied(seen: WriteEvidence) -> Verdict {
     Verdict::Applied { by_content: seen.by_content }
 }
 
@@ -23,7 +23,7 @@ const fn ended(landed: u8) -> Verdict {
 /// Reads the targets. If a write is missing, sends a fence to prove that it cannot land.
 pub fn prove(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(mut job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Proving) else { return false };
-    let seen = look(setup, s, job.id);
+    let seen = read_targets(setup, s, job.id);
     let Some(missing) = seen.missing else {
         report(s, actuator, applied(seen));
         return true;
@@ -64,7 +64,7 @@ pub fn deliver(setup: &Setup, s: &mut State, id: Id, sink: u8, token: u8, precon
         return false;
     }
     if accepted {
-        s.broken.note(Invariant::I3, token < s.truth.accepted[sink as usize]);
+        s.broken.record_if(Invariant::I3, token < s.truth.accepted[sink as usize]);
         let target = &mut s.sinks[sink as usize];
         (target.token, target.version) = (token, target.version + 1);
         s.truth.accepted[sink as usize] = s.truth.accepted[sink as usize].max(token);
@@ -83,7 +83,7 @@ fn answer(setup: &Setup, s: &mut State, actuator: usize, sink: u8, accepted: boo
         return true;
     }
     // The target has changed, possibly by the write itself.
-    let seen = look(setup, s, job.id);
+    let seen = read_targets(setup, s, job.id);
     if seen.missing.is_none() {
         report(s, actuator, applied(seen));
     } else if seen.landed != landed {

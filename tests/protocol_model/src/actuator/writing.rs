@@ -2,7 +2,7 @@
 
 use super::{Job, Stage};
 use crate::coordinator::entries::may_take_effect;
-use crate::coordinator::limits::judge_disruption;
+use crate::coordinator::limits::check_disruption;
 use crate::coordinator::stop::is_shown_stopped;
 use crate::coordinator::{Entry, Holder};
 use crate::id::Id;
@@ -16,7 +16,7 @@ use crate::work::{after_value, writes_of};
 /// The actuator learns that its claim was granted and sends the first write.
 pub fn act(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Sent) else { return false };
-    let granted = s.truth.claimed_by[job.id.life as usize][job.id.slot as usize] == job.epoch;
+    let granted = s.truth.claimed_by[job.id.restore_epoch as usize][job.id.slot as usize] == job.epoch;
     if granted {
         start(setup, s, actuator, job, 0);
     }
@@ -41,7 +41,7 @@ pub(super) fn start(setup: &Setup, s: &mut State, actuator: usize, mut job: Job,
 
 /// A write in flight.
 #[derive(Copy, Clone, Debug)]
-pub struct Travelling {
+pub struct InFlightWrite {
     /// The entry that it belongs to.
     pub id: Id,
     /// Its index among the entry's writes.
@@ -55,7 +55,7 @@ pub struct Travelling {
 }
 
 /// Delivers a write to its target. The answer reaches the actuator if `answered` is true.
-pub fn deliver(setup: &Setup, s: &mut State, write: Travelling, answered: bool) -> bool {
+pub fn deliver(setup: &Setup, s: &mut State, write: InFlightWrite, answered: bool) -> bool {
     let accepted = s.sinks[write.sink as usize].accepts(setup.rules, write.token, write.precondition);
     let waiting = (0..s.actuators.len())
         .find(|a| s.actuators[*a].job.is_some_and(|j| j.id == write.id && j.stage == Stage::Writing { write: write.write }));
@@ -63,7 +63,7 @@ pub fn deliver(setup: &Setup, s: &mut State, write: Travelling, answered: bool) 
         return false;
     }
     if accepted {
-        judge(setup, s, &write);
+        check_invariants(setup, s, &write);
         land(setup, s, &write);
     }
     match waiting.filter(|_| answered) {
@@ -72,40 +72,40 @@ pub fn deliver(setup: &Setup, s: &mut State, write: Travelling, answered: bool) 
     }
 }
 
-fn land(setup: &Setup, s: &mut State, write: &Travelling) {
+fn land(setup: &Setup, s: &mut State, write: &InFlightWrite) {
     let target = &mut s.sinks[write.sink as usize];
     target.written_by_others(write.content);
     (target.token, target.stamp) = (write.token, Some(write.id));
     let accepted = &mut s.truth.accepted[write.sink as usize];
     *accepted = (*accepted).max(write.token);
-    s.truth.landed[write.id.life as usize][write.id.slot as usize] |= 1 << write.write;
+    s.truth.landed[write.id.restore_epoch as usize][write.id.slot as usize] |= 1 << write.write;
     if setup.act(write.id.slot).cost > 0 {
         s.truth.down |= 1 << (write.id.slot as usize % ACTS);
-        judge_disruption(setup, s);
+        check_disruption(setup, s);
     }
 }
 
-fn judge(setup: &Setup, s: &mut State, write: &Travelling) {
-    let (life, slot, bit) = (write.id.life as usize, write.id.slot as usize, 1 << write.write);
-    s.broken.note(Invariant::I3, write.token < s.truth.accepted[write.sink as usize]);
-    s.broken.note(Invariant::I6, s.truth.landed[life][slot] & bit != 0 || s.truth.absent[life][slot] & bit != 0);
+fn check_invariants(setup: &Setup, s: &mut State, write: &InFlightWrite) {
+    let (restore_epoch, slot, bit) = (write.id.restore_epoch as usize, write.id.slot as usize, 1 << write.write);
+    s.broken.record_if(Invariant::I3, write.token < s.truth.accepted[write.sink as usize]);
+    s.broken.record_if(Invariant::I6, s.truth.landed[restore_epoch][slot] & bit != 0 || s.truth.absent[restore_epoch][slot] & bit != 0);
     let entry = s.coordinator.entries[slot].filter(|e| e.id == write.id);
     let forgotten = s.coordinator.gates.is_none() && entry.is_none_or(|e| e.claim.is_none());
-    s.broken.note(Invariant::I6, forgotten);
-    s.broken.note(Invariant::I1, passed_on(setup, s, write.id.slot));
-    s.broken.note(Invariant::Stop, is_shown_stopped(setup, s));
-    s.broken.note(Invariant::Withdrawn, s.truth.withdrawn[life] & (1 << slot) != 0);
+    s.broken.record_if(Invariant::I6, forgotten);
+    s.broken.record_if(Invariant::I1, scope_has_new_holder(setup, s, write.id.slot));
+    s.broken.record_if(Invariant::Stop, is_shown_stopped(setup, s));
+    s.broken.record_if(Invariant::Withdrawn, s.truth.withdrawn[restore_epoch] & (1 << slot) != 0);
     if is_undo(write.id.slot) {
         let parent = parent_of(write.id.slot);
         let target = s.sinks[write.sink as usize];
-        let parents = target.stamp.is_some_and(|stamp| stamp.slot == parent && stamp.life == write.id.life);
-        s.broken.note(Invariant::Undo, !parents || after_value(setup, s, parent, write.sink) != Some(target.content));
+        let parents = target.stamp.is_some_and(|stamp| stamp.slot == parent && stamp.restore_epoch == write.id.restore_epoch);
+        s.broken.record_if(Invariant::Undo, !parents || after_value(setup, s, parent, write.sink) != Some(target.content));
     }
 }
 
 /// Returns true if one of the action's scopes is held by anything except the
 /// action itself and its undo.
-fn passed_on(setup: &Setup, s: &State, slot: u8) -> bool {
+fn scope_has_new_holder(setup: &Setup, s: &State, slot: u8) -> bool {
     let scopes = setup.act(slot).scopes;
     (0..SCOPES).filter(|i| scopes & (1 << i) != 0).any(|i| match s.coordinator.leases[i] {
         Some(Holder::Entry(holder)) => holder as usize % ACTS != slot as usize % ACTS,
@@ -115,7 +115,7 @@ fn passed_on(setup: &Setup, s: &State, slot: u8) -> bool {
 }
 
 /// Checks I1 in the ledger: no two actions that may still take effect share a scope.
-pub fn judge_scopes(setup: &Setup, s: &mut State) {
+pub fn check_scopes(setup: &Setup, s: &mut State) {
     let live = |slot: usize| s.coordinator.entries[slot].filter(may_take_effect).map(|e: Entry| e.id.slot);
     let mut broken = false;
     for one in (0..SLOTS).filter_map(live) {
@@ -123,10 +123,10 @@ pub fn judge_scopes(setup: &Setup, s: &mut State) {
             broken |= setup.act(one).scopes & setup.act(other).scopes != 0;
         }
     }
-    s.broken.note(Invariant::I1, broken);
+    s.broken.record_if(Invariant::I1, broken);
 }
 
-fn answer(setup: &Setup, s: &mut State, actuator: usize, write: &Travelling, accepted: bool) -> bool {
+fn answer(setup: &Setup, s: &mut State, actuator: usize, write: &InFlightWrite, accepted: bool) -> bool {
     let Some(mut job) = s.actuators[actuator].job else { return false };
     if accepted {
         job.returned = s.sinks[write.sink as usize].version;

@@ -1,25 +1,25 @@
 //! From a proposal to a permit: propose, approve, refresh, queue, preempt and expire.
 
 use super::entries::{blank, permit, scopes_free, step, step_with};
-use super::limits::{budget_allows, cooldown_allows, facts_allow, judge_budget, undo_may_go};
+use super::limits::{budget_allows, cooldown_allows, facts_allow, check_budget, can_permit_undo};
 use super::{Entry, Holder};
 use crate::id::Id;
-use crate::ledger::{Event, Stand};
+use crate::ledger::{Event, EntryState};
 use crate::rules::Rule;
 use crate::setup::{ACTS, Phase, SCOPES, SLOTS, Setup, is_undo};
 use crate::state::State;
 
 /// Returns true if the entry needs a person's approval: because of the agent's phase,
-/// or because `asks` is true.
+/// or because `always` is true.
 #[must_use]
-pub fn needs_approval(setup: &Setup, s: &State, slot: u8, asks: bool) -> bool {
-    !is_undo(slot) && (asks || s.coordinator.phases[setup.act(slot).agent as usize] < Phase::Autonomous)
+pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool {
+    !is_undo(slot) && (always || s.coordinator.phases[setup.act(slot).agent as usize] < Phase::Autonomous)
 }
 
 /// Returns true if the incident currently has severity 1 or 2.
 #[must_use]
-pub const fn is_grave(s: &State, slot: u8) -> bool {
-    s.coordinator.grave & (1 << (slot as usize % ACTS)) != 0
+pub const fn is_severe(s: &State, slot: u8) -> bool {
+    s.coordinator.severe & (1 << (slot as usize % ACTS)) != 0
 }
 
 /// Returns true if the workload currently needs a person's approval, or if that is unknown.
@@ -30,8 +30,8 @@ pub const fn is_guarded(setup: &Setup, s: &State, slot: u8) -> bool {
 }
 
 /// Returns true if the action needs approval in any phase.
-const fn asks_for_person(setup: &Setup, s: &State, slot: u8) -> bool {
-    is_grave(s, slot) || is_guarded(setup, s, slot)
+const fn always_needs_approval(setup: &Setup, s: &State, slot: u8) -> bool {
+    is_severe(s, slot) || is_guarded(setup, s, slot)
 }
 
 /// Returns true if the entry has a valid approval.
@@ -48,7 +48,7 @@ pub const fn is_latched(setup: &Setup, s: &State) -> bool {
 
 /// Returns true if STOP blocks this entry. STOP may allow undos.
 #[must_use]
-pub const fn is_held_back(setup: &Setup, s: &State, slot: u8) -> bool {
+pub const fn is_blocked_by_stop(setup: &Setup, s: &State, slot: u8) -> bool {
     is_latched(setup, s) && !(is_undo(slot) && s.coordinator.keep_undos)
 }
 
@@ -57,15 +57,15 @@ fn target_is_busy(setup: &Setup, s: &State, slot: u8) -> bool {
     let targets = setup.act(slot).writes;
     (0..SLOTS as u8).filter(|other| *other as usize % ACTS != slot as usize % ACTS).any(|other| {
         s.coordinator.entries[other as usize].is_some_and(|e| {
-            (e.stand.is_unresolved() && (e.stand != Stand::Indeterminate || setup.rules.has(Rule::M12)) || e.stand == Stand::Observing)
+            (e.state.is_unresolved() && (e.state != EntryState::Indeterminate || setup.rules.has(Rule::M12)) || e.state == EntryState::Observing)
                 && setup.act(other).writes.iter().any(|t| targets.contains(t))
         })
     })
 }
 
-fn may_go(setup: &Setup, s: &State, slot: u8) -> bool {
+fn can_permit(setup: &Setup, s: &State, slot: u8) -> bool {
     scopes_free(setup, s, slot, None)
-        && if is_undo(slot) { undo_may_go(setup, s, slot) } else { facts_allow(setup, s, slot) && !target_is_busy(setup, s, slot) }
+        && if is_undo(slot) { can_permit_undo(setup, s, slot) } else { facts_allow(setup, s, slot) && !target_is_busy(setup, s, slot) }
 }
 
 fn limits_allow(setup: &Setup, s: &State, slot: u8) -> bool {
@@ -75,24 +75,24 @@ fn limits_allow(setup: &Setup, s: &State, slot: u8) -> bool {
 /// An agent proposes an action. Proposals that would be shadowed or denied at once are left out,
 /// because they change nothing.
 pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
-    let asked_for = setup.act(slot).lives & (1 << s.coordinator.life) != 0;
+    let asked_for = setup.act(slot).restore_epochs & (1 << s.coordinator.restore_epoch) != 0;
     let taken = s.coordinator.entries[slot as usize].is_some() || !asked_for;
     let phase = s.coordinator.phases[setup.act(slot).agent as usize];
     let Some(read_at) = s.evidence[slot as usize].or((setup.bounds.ticks == 0).then_some(0)) else { return false };
     if taken || phase == Phase::Observe || is_latched(setup, s) || s.coordinator.gates.is_some() || !limits_allow(setup, s, slot) {
         return false;
     }
-    let id = Id { life: s.coordinator.life, slot };
-    let mut entry = blank(id, Stand::Queued);
+    let id = Id { restore_epoch: s.coordinator.restore_epoch, slot };
+    let mut entry = blank(id, EntryState::Queued);
     entry.evidence_read_at = read_at;
     entry.evidence = if setup.rules.has(Rule::M9Echo) { read_at } else { s.coordinator.clock };
     s.evidence[slot as usize] = None;
-    if needs_approval(setup, s, slot, asks_for_person(setup, s, slot)) {
-        entry.stand = Stand::AwaitingApproval;
-    } else if may_go(setup, s, slot) {
-        entry.stand = Stand::Permitted;
+    if needs_approval(setup, s, slot, always_needs_approval(setup, s, slot)) {
+        entry.state = EntryState::AwaitingApproval;
+    } else if can_permit(setup, s, slot) {
+        entry.state = EntryState::Permitted;
         permit(setup, s, &mut entry);
-        judge_budget(setup, s, slot);
+        check_budget(setup, s, slot);
     }
     s.coordinator.entries[slot as usize] = Some(entry);
     true
@@ -100,35 +100,35 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 /// A person's approval arrives.
 pub fn approve(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
-    let Some(entry) = super::entries::find(setup, s, id).filter(|e| e.stand == Stand::AwaitingApproval) else { return false };
+    let Some(entry) = super::entries::find(setup, s, id).filter(|e| e.state == EntryState::AwaitingApproval) else { return false };
     let void = stop_epoch != s.coordinator.stop_epoch && setup.rules.has(Rule::M7);
     !is_latched(setup, s) && !void && step_with(setup, s, entry.id.slot, Event::Approve, |e| e.approval = Some(stop_epoch))
 }
 
 /// Continues with an approved entry whose evidence was refreshed, or with a
 /// queued entry whose turn it is.
-pub fn go_on(setup: &Setup, s: &mut State, slot: u8) -> bool {
+pub fn advance(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let Some(mut entry) = s.coordinator.entries[slot as usize] else { return false };
-    if !matches!(entry.stand, Stand::Approved | Stand::Queued) || is_held_back(setup, s, slot) {
+    if !matches!(entry.state, EntryState::Approved | EntryState::Queued) || is_blocked_by_stop(setup, s, slot) {
         return false;
     }
     if !limits_allow(setup, s, slot) {
         return step(setup, s, slot, Event::Deny);
     }
-    if !may_go(setup, s, slot) {
-        return entry.stand == Stand::Approved && step(setup, s, slot, Event::Queue);
+    if !can_permit(setup, s, slot) {
+        return entry.state == EntryState::Approved && step(setup, s, slot, Event::Queue);
     }
-    if needs_approval(setup, s, slot, asks_for_person(setup, s, slot)) && !is_approved(setup, s, &entry) {
-        let event = if entry.stand == Stand::Queued { Event::NeedApproval } else { Event::Deny };
+    if needs_approval(setup, s, slot, always_needs_approval(setup, s, slot)) && !is_approved(setup, s, &entry) {
+        let event = if entry.state == EntryState::Queued { Event::NeedApproval } else { Event::Deny };
         return step(setup, s, slot, event);
     }
-    if entry.stand == Stand::Approved {
+    if entry.state == EntryState::Approved {
         entry.evidence = s.coordinator.clock;
         entry.evidence_read_at = s.coordinator.clock;
     }
     permit(setup, s, &mut entry);
     step_with(setup, s, slot, Event::Permit, |e| *e = entry);
-    judge_budget(setup, s, slot);
+    check_budget(setup, s, slot);
     true
 }
 
@@ -137,18 +137,18 @@ pub fn go_on(setup: &Setup, s: &mut State, slot: u8) -> bool {
 pub fn preempt(setup: &Setup, s: &mut State, holder: u8) -> bool {
     let Some(held) = s.coordinator.entries[holder as usize] else { return false };
     let (weak, wanted) = (setup.act(holder), |slot: u8| setup.act(slot).scopes & setup.act(holder).scopes != 0);
-    let graver = (0..ACTS as u8).any(|slot| {
+    let outranked = (0..ACTS as u8).any(|slot| {
         slot != holder
-            && s.coordinator.entries[slot as usize].is_some_and(|e| e.stand == Stand::Queued)
+            && s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Queued)
             && setup.act(slot).priority < weak.priority
             && wanted(slot)
     });
-    if !graver || is_undo(holder) {
+    if !outranked || is_undo(holder) {
         return false;
     }
-    match held.stand {
-        Stand::Permitted => step(setup, s, holder, Event::Cancel),
-        Stand::Claimed if !setup.rules.has(Rule::PreemptPermitted) => {
+    match held.state {
+        EntryState::Permitted => step(setup, s, holder, Event::Cancel),
+        EntryState::Claimed if !setup.rules.has(Rule::PreemptPermitted) => {
             for scope in 0..SCOPES {
                 if s.coordinator.leases[scope] == Some(Holder::Entry(holder)) {
                     s.coordinator.leases[scope] = None;

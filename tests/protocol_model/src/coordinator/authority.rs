@@ -7,13 +7,13 @@ use crate::setup::{Phase, Setup};
 use crate::state::State;
 
 /// Actuator epochs per restore epoch.
-const EPOCHS_PER_LIFE: u8 = 16;
+const EPOCHS_PER_RESTORE: u8 = 16;
 
 /// Returns the next actuator epoch. It includes the restore epoch.
 pub fn register_actuator(setup: &Setup, s: &mut State) -> u8 {
     s.coordinator.actuator_epochs += 1;
-    let life = if setup.rules.has(Rule::M13Epochs) { s.coordinator.life } else { 0 };
-    s.coordinator.actuator_epoch = life * EPOCHS_PER_LIFE + s.coordinator.actuator_epochs;
+    let restore_epoch = if setup.rules.has(Rule::M13Epochs) { s.coordinator.restore_epoch } else { 0 };
+    s.coordinator.actuator_epoch = restore_epoch * EPOCHS_PER_RESTORE + s.coordinator.actuator_epochs;
     s.coordinator.actuator_epoch
 }
 

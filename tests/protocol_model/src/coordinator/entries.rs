@@ -4,25 +4,25 @@ use super::admission::is_guarded;
 use super::{Entry, Holder};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, Stand, next};
+use crate::ledger::{Event, EntryState, next};
 use crate::rules::Rule;
 use crate::setup::{SCOPES, Setup, is_undo, parent_of};
 use crate::state::State;
 
 /// Granted tokens are even, and the fence of a claim is the odd number above. This leaves room for
 /// sixteen tokens per restore epoch.
-pub const TOKENS_PER_LIFE: u8 = 32;
+pub const TOKENS_PER_RESTORE: u8 = 32;
 
 /// Creates an entry without any decisions.
 #[must_use]
-pub const fn blank(id: Id, stand: Stand) -> Entry {
+pub const fn blank(id: Id, state: EntryState) -> Entry {
     Entry {
         id,
-        stand,
+        state,
         token: 0,
         stop_epoch: 0,
         approval: None,
-        grave_at_permit: false,
+        severe_at_permit: false,
         guarded_at_permit: false,
         evidence: 0,
         evidence_read_at: 0,
@@ -46,14 +46,14 @@ pub fn find(setup: &Setup, s: &State, id: Id) -> Option<Entry> {
 /// Returns true if writes of the entry may still land.
 #[must_use]
 pub const fn may_take_effect(entry: &Entry) -> bool {
-    matches!(entry.stand, Stand::Permitted) || (entry.claim.is_some() && !entry.fenced)
+    matches!(entry.state, EntryState::Permitted) || (entry.claim.is_some() && !entry.fenced)
 }
 
 /// Returns true if the entry keeps its scopes.
 fn keeps_scopes(setup: &Setup, entry: &Entry) -> bool {
-    match entry.stand {
-        Stand::Permitted | Stand::Claimed | Stand::Undoing | Stand::UndoFailed | Stand::Observing => true,
-        Stand::Indeterminate if setup.rules.has(Rule::M12) => true,
+    match entry.state {
+        EntryState::Permitted | EntryState::Claimed | EntryState::Undoing | EntryState::UndoFailed | EntryState::Observing => true,
+        EntryState::Indeterminate if setup.rules.has(Rule::M12) => true,
         _ => is_waiting_for_fence(setup, entry),
     }
 }
@@ -68,11 +68,11 @@ pub const fn is_waiting_for_fence(setup: &Setup, entry: &Entry) -> bool {
 /// Returns true if the coordinator counts the entry's pods as reserved.
 #[must_use]
 pub fn reserves(setup: &Setup, entry: &Entry) -> bool {
-    let inherited = matches!(entry.stand, Stand::Undoing | Stand::UndoFailed) || is_undo(entry.id.slot);
+    let inherited = matches!(entry.state, EntryState::Undoing | EntryState::UndoFailed) || is_undo(entry.id.slot);
     if inherited && !setup.rules.has(Rule::M14Budget) {
         return false;
     }
-    entry.stand.reserves() || is_waiting_for_fence(setup, entry)
+    entry.state.reserves() || is_waiting_for_fence(setup, entry)
 }
 
 /// Returns true if the scopes of `slot` are free or held by `heir_of`, which passes them on.
@@ -89,8 +89,8 @@ pub fn scopes_free(setup: &Setup, s: &State, slot: u8, heir_of: Option<u8>) -> b
 /// Returns the next token of this restore epoch.
 pub fn next_token(setup: &Setup, s: &mut State) -> u8 {
     s.coordinator.tokens += 1;
-    let life = if setup.rules.has(Rule::M13Epochs) { s.coordinator.life } else { 0 };
-    life * TOKENS_PER_LIFE + 2 * s.coordinator.tokens
+    let restore_epoch = if setup.rules.has(Rule::M13Epochs) { s.coordinator.restore_epoch } else { 0 };
+    restore_epoch * TOKENS_PER_RESTORE + 2 * s.coordinator.tokens
 }
 
 /// Takes the scopes and issues the permit. The caller has checked that the scopes are free.
@@ -98,7 +98,7 @@ pub fn permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
     let token = next_token(setup, s);
     entry.token = token;
     entry.stop_epoch = s.coordinator.stop_epoch;
-    entry.grave_at_permit = s.coordinator.grave & (1 << (entry.id.slot as usize % crate::setup::ACTS)) != 0;
+    entry.severe_at_permit = s.coordinator.severe & (1 << (entry.id.slot as usize % crate::setup::ACTS)) != 0;
     entry.guarded_at_permit = is_guarded(setup, s, entry.id.slot);
     for scope in 0..SCOPES {
         if setup.act(entry.id.slot).scopes & (1 << scope) != 0 {
@@ -109,7 +109,7 @@ pub fn permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
 
 /// Starts a lease.
 pub fn take(s: &mut State, scope: usize, holder: Holder, token: u8) {
-    s.broken.note(Invariant::I2, s.truth.granted[scope] >= token);
+    s.broken.record_if(Invariant::I2, s.truth.granted[scope] >= token);
     s.truth.granted[scope] = token;
     s.coordinator.leases[scope] = Some(holder);
 }
@@ -123,30 +123,30 @@ pub fn step(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool {
 /// Same as [`step`]; `edit` also changes other fields of the entry.
 pub fn step_with(setup: &Setup, s: &mut State, slot: u8, event: Event, edit: impl FnOnce(&mut Entry)) -> bool {
     let Some(mut entry) = s.coordinator.entries[slot as usize] else { return false };
-    let Some(to) = next(entry.stand, event) else {
-        s.broken.note(Invariant::I6, true);
+    let Some(to) = next(entry.state, event) else {
+        s.broken.record_if(Invariant::I6, true);
         return false;
     };
     let before = entry;
     edit(&mut entry);
-    entry.stand = to;
+    entry.state = to;
     s.coordinator.entries[slot as usize] = Some(entry);
     resolve(setup, s, &before, &entry);
     if is_undo(slot) {
-        tell_parent(setup, s, parent_of(slot), to);
+        update_parent(setup, s, parent_of(slot), to);
     }
     settle(setup, s, slot, reserves(setup, &before));
     true
 }
 
-const fn is_open_claim(stand: Stand) -> bool {
-    stand.is_unresolved() || matches!(stand, Stand::Observing)
+const fn is_open_claim(state: EntryState) -> bool {
+    state.is_unresolved() || matches!(state, EntryState::Observing)
 }
 
 /// Starts the cooldown when a claim is resolved.
 fn resolve(setup: &Setup, s: &mut State, before: &Entry, after: &Entry) {
     let bit = 1 << setup.act(after.id.slot).group;
-    if setup.bounds.cooldowns && !is_undo(after.id.slot) && is_open_claim(before.stand) && !is_open_claim(after.stand) {
+    if setup.bounds.cooldowns && !is_undo(after.id.slot) && is_open_claim(before.state) && !is_open_claim(after.state) {
         s.truth.cooling |= bit;
         if setup.rules.has(Rule::M11) {
             s.coordinator.cooling |= bit;
@@ -164,7 +164,7 @@ pub fn settle(setup: &Setup, s: &mut State, slot: u8, reserved: bool) {
         return;
     }
     let heir = if is_undo(slot) { Some(parent_of(slot)) } else { None };
-    let heir = heir.filter(|p| s.coordinator.entries[*p as usize].is_some_and(|p| p.stand.is_unresolved())).map(Holder::Entry);
+    let heir = heir.filter(|p| s.coordinator.entries[*p as usize].is_some_and(|p| p.state.is_unresolved())).map(Holder::Entry);
     for lease in &mut s.coordinator.leases {
         if *lease == Some(Holder::Entry(slot)) {
             *lease = heir;
@@ -173,17 +173,17 @@ pub fn settle(setup: &Setup, s: &mut State, slot: u8, reserved: bool) {
 }
 
 /// The result of an undo decides the state of its parent.
-fn tell_parent(setup: &Setup, s: &mut State, parent: u8, child: Stand) {
-    let ended = matches!(child, Stand::Denied | Stand::Expired | Stand::Cancelled | Stand::Failed | Stand::Indeterminate);
+fn update_parent(setup: &Setup, s: &mut State, parent: u8, child: EntryState) {
+    let ended = matches!(child, EntryState::Denied | EntryState::Expired | EntryState::Cancelled | EntryState::Failed | EntryState::Indeterminate);
     match &mut s.coordinator.entries[parent as usize] {
-        Some(settled) if settled.stand == Stand::Settled => {
+        Some(settled) if settled.state == EntryState::Settled => {
             settled.pages |= ended && setup.rules.has(Rule::LateHarmPages);
             return;
         }
-        Some(undone) if undone.stand == Stand::Undoing => {}
+        Some(undone) if undone.state == EntryState::Undoing => {}
         _ => return,
     }
-    if child == Stand::Observing {
+    if child == EntryState::Observing {
         step(setup, s, parent, Event::ChildApplied);
     } else if ended && setup.rules.has(Rule::M14End) {
         step(setup, s, parent, Event::ChildEnded);

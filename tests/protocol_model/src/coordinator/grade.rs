@@ -4,7 +4,7 @@ use super::entries::{find, step_with};
 use super::{Entry, undo};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, Stand};
+use crate::ledger::{Event, EntryState};
 use crate::message::Grade;
 use crate::rules::Rule;
 use crate::setup::{Setup, is_undo};
@@ -12,22 +12,22 @@ use crate::state::State;
 
 /// A grade arrives. A grade from a replaced observer is only recorded in the audit log.
 pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> bool {
-    let in_office = epoch == s.coordinator.observer_epoch;
-    let Some(entry) = find(setup, s, id).filter(|_| in_office || !setup.rules.has(Rule::M13Epochs)) else { return false };
-    let late_harm = entry.stand == Stand::Inconclusive && grade == Grade::Regressed && !entry.regressed;
-    if entry.stand == Stand::Settled && grade == Grade::Regressed && setup.bounds.late {
-        return regress_late(setup, s, &entry, in_office);
+    let is_current = epoch == s.coordinator.observer_epoch;
+    let Some(entry) = find(setup, s, id).filter(|_| is_current || !setup.rules.has(Rule::M13Epochs)) else { return false };
+    let late_harm = entry.state == EntryState::Inconclusive && grade == Grade::Regressed && !entry.regressed;
+    if entry.state == EntryState::Settled && grade == Grade::Regressed && setup.bounds.late {
+        return regress_late(setup, s, &entry, is_current);
     }
-    if entry.stand != Stand::Observing && !late_harm {
+    if entry.state != EntryState::Observing && !late_harm {
         return false;
     }
     let slot = id.slot;
     match grade {
-        Grade::Good => step_with(setup, s, slot, Event::Graded, |e| e.graded = in_office),
-        Grade::Inconclusive => step_with(setup, s, slot, Event::Inconclusive, |e| e.graded = in_office),
+        Grade::Good => step_with(setup, s, slot, Event::Graded, |e| e.graded = is_current),
+        Grade::Inconclusive => step_with(setup, s, slot, Event::Inconclusive, |e| e.graded = is_current),
         Grade::Regressed => {
             if let Some(entry) = &mut s.coordinator.entries[slot as usize] {
-                (entry.graded, entry.regressed) = (in_office, true);
+                (entry.graded, entry.regressed) = (is_current, true);
             }
             if undo::may_begin(setup, s, slot) {
                 undo::begin(setup, s, slot, Event::BeginUndo)
@@ -39,15 +39,15 @@ pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> b
 }
 
 /// Harm shows after a good grade. If the action cannot be undone yet, the observer repeats the grade.
-fn regress_late(setup: &Setup, s: &mut State, entry: &Entry, in_office: bool) -> bool {
+fn regress_late(setup: &Setup, s: &mut State, entry: &Entry, is_current: bool) -> bool {
     let slot = entry.id.slot;
     let reversible = setup.act(slot).reversible;
     if is_undo(slot) || entry.regressed || entry.resolved || (reversible && !undo::may_begin(setup, s, slot)) {
         return false;
     }
-    s.broken.note(Invariant::Undo, reversible && !setup.act(slot).saving);
+    s.broken.record_if(Invariant::Undo, reversible && !setup.act(slot).saving);
     if let Some(entry) = &mut s.coordinator.entries[slot as usize] {
-        (entry.graded, entry.regressed) = (in_office, true);
+        (entry.graded, entry.regressed) = (is_current, true);
         entry.pages |= !reversible && setup.rules.has(Rule::LateHarmPages);
     }
     !reversible || undo::begin_late(setup, s, slot)
@@ -55,6 +55,6 @@ fn regress_late(setup: &Setup, s: &mut State, entry: &Entry, in_office: bool) ->
 
 /// No grade arrived before the end of the monitoring window.
 pub fn window_over(setup: &Setup, s: &mut State, slot: u8) -> bool {
-    s.coordinator.entries[slot as usize].is_some_and(|e| e.stand == Stand::Observing)
+    s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Observing)
         && step_with(setup, s, slot, Event::Inconclusive, |_| {})
 }

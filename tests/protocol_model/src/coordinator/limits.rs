@@ -2,7 +2,7 @@
 
 use super::entries::reserves;
 use crate::invariant::Invariant;
-use crate::ledger::Stand;
+use crate::ledger::EntryState;
 use crate::rules::Rule;
 use crate::setup::{ACTS, Setup, is_undo, parent_of, undo_of};
 use crate::state::State;
@@ -25,7 +25,7 @@ fn pods(setup: &Setup, bits: u8) -> u8 {
     (0..setup.acts.len()).filter(|a| bits & (1 << a) != 0).map(|a| setup.acts[a].cost).sum()
 }
 
-const fn but(bits: u8, slot: u8) -> u8 {
+const fn excluding(bits: u8, slot: u8) -> u8 {
     bits & !(1 << (slot as usize % ACTS))
 }
 
@@ -38,31 +38,31 @@ pub fn budget_allows(setup: &Setup, s: &State, slot: u8) -> bool {
 fn fits(setup: &Setup, s: &State, slot: u8) -> bool {
     let cost = setup.act(slot).cost;
     let others = s.coordinator.facts.map_or(0, |f| f.others);
-    cost == 0 || pods(setup, but(reserved(setup, s), slot)) + others + cost <= setup.budget
+    cost == 0 || pods(setup, excluding(reserved(setup, s), slot)) + others + cost <= setup.budget
 }
 
 /// Returns true if an undo that waits for its scope may have its permit. The undo of a settled action
 /// has no reservation yet, and its parent has released its own.
 #[must_use]
-pub fn undo_may_go(setup: &Setup, s: &State, undo: u8) -> bool {
-    let late = s.coordinator.entries[parent_of(undo) as usize].is_some_and(|e| e.stand == Stand::Settled);
+pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
+    let late = s.coordinator.entries[parent_of(undo) as usize].is_some_and(|e| e.state == EntryState::Settled);
     !late || !setup.rules.has(Rule::LateUndoAsksAgain) || (is_read_after_release(setup, s) && fits(setup, s, undo))
 }
 
 /// Checks I4 with pods that are reserved or really taken down by Picket, pods of others from the
 /// newest reading, and the cost of this action.
-pub fn judge_budget(setup: &Setup, s: &mut State, slot: u8) {
+pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
     let cost = setup.act(slot).cost;
     if cost > 0 && !is_undo(slot) {
-        let own = pods(setup, but(reserved(setup, s) | s.truth.down, slot));
-        s.broken.note(Invariant::I4, own + s.truth.newest.2 + cost > setup.budget);
+        let own = pods(setup, excluding(reserved(setup, s) | s.truth.down, slot));
+        s.broken.record_if(Invariant::I4, own + s.truth.newest.2 + cost > setup.budget);
     }
 }
 
 /// Checks I4 when pods go down, with all pods that are reserved or down.
-pub fn judge_disruption(setup: &Setup, s: &mut State) {
+pub fn check_disruption(setup: &Setup, s: &mut State) {
     let own = pods(setup, reserved(setup, s) | s.truth.down);
-    s.broken.note(Invariant::I4, own > setup.budget);
+    s.broken.record_if(Invariant::I4, own > setup.budget);
 }
 
 /// Returns true if the facts are recent and were read after the last release of budget.
@@ -90,13 +90,13 @@ pub fn cooldown_allows(setup: &Setup, s: &State, slot: u8) -> bool {
         return true;
     }
     let free = s.coordinator.cooling & (1 << setup.act(slot).group) == 0;
-    free && (!setup.rules.has(Rule::M11) || !has_unresolved_equal(setup, s, slot))
+    free && (!setup.rules.has(Rule::M11) || !has_unresolved_in_group(setup, s, slot))
 }
 
 /// Returns true if another action of its group was claimed and is not resolved.
 #[must_use]
-pub fn has_unresolved_equal(setup: &Setup, s: &State, slot: u8) -> bool {
-    let open = |e: crate::coordinator::Entry| e.stand.is_unresolved() || e.stand == Stand::Observing;
+pub fn has_unresolved_in_group(setup: &Setup, s: &State, slot: u8) -> bool {
+    let open = |e: crate::coordinator::Entry| e.state.is_unresolved() || e.state == EntryState::Observing;
     (0..setup.acts.len() as u8)
         .filter(|a| *a != slot && setup.act(*a).group == setup.act(slot).group)
         .any(|a| s.coordinator.entries[a as usize].is_some_and(open))

@@ -4,7 +4,7 @@ use super::entries::{find, reserves, settle, step_with};
 use super::undo;
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, Stand};
+use crate::ledger::{Event, EntryState};
 use crate::message::Verdict;
 use crate::rules::Rule;
 use crate::setup::Setup;
@@ -15,35 +15,35 @@ use crate::work::writes_of;
 /// later reports can only confirm the fence.
 pub fn report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict) -> bool {
     let Some(entry) = find(setup, s, id) else { return false };
-    let in_office = epoch == s.coordinator.actuator_epoch || !setup.rules.has(Rule::M13Epochs);
-    if !in_office {
+    let is_current = epoch == s.coordinator.actuator_epoch || !setup.rules.has(Rule::M13Epochs);
+    if !is_current {
         return false;
     }
-    if entry.stand != Stand::Claimed {
+    if entry.state != EntryState::Claimed {
         return confirm_fence(setup, s, id);
     }
     let slot = id.slot;
     let all = (1_u8 << writes_of(setup, s, slot).count()) - 1;
-    let (life, place) = (entry.id.life as usize, slot as usize);
+    let (restore_epoch, place) = (entry.id.restore_epoch as usize, slot as usize);
     if !setup.rules.has(Rule::JournalKept) {
         s.actuators.iter_mut().for_each(|a| a.journal &= !(1 << slot));
     }
     match verdict {
         Verdict::Applied { by_content } => {
-            s.broken.note(Invariant::I6, s.truth.landed[life][place] != all && !by_content);
+            s.broken.record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != all && !by_content);
             step_with(setup, s, slot, Event::Applied, |e| {
                 (e.landed, e.by_content, e.fenced) = (all, by_content, true);
             })
         }
         Verdict::Absent => {
-            s.broken.note(Invariant::I6, s.truth.landed[life][place] != 0);
-            s.truth.absent[life][place] = all;
+            s.broken.record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != 0);
+            s.truth.absent[restore_epoch][place] = all;
             step_with(setup, s, slot, Event::Absent, |e| e.fenced = true)
         }
         Verdict::CannotTell { landed, rest_absent } => {
             if rest_absent {
-                s.broken.note(Invariant::I6, s.truth.landed[life][place] != landed);
-                s.truth.absent[life][place] = all & !landed;
+                s.broken.record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != landed);
+                s.truth.absent[restore_epoch][place] = all & !landed;
             }
             if let Some(entry) = &mut s.coordinator.entries[place] {
                 (entry.landed, entry.fenced) = (landed, true);
@@ -71,12 +71,12 @@ fn confirm_fence(setup: &Setup, s: &mut State, id: Id) -> bool {
 
 /// `act_deadline` passes without a report.
 pub fn deadline(setup: &Setup, s: &mut State, slot: u8) -> bool {
-    s.coordinator.entries[slot as usize].is_some_and(|e| e.stand == Stand::Claimed) && step_with(setup, s, slot, Event::CannotTell, |_| {})
+    s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Claimed) && step_with(setup, s, slot, Event::CannotTell, |_| {})
 }
 
 /// A person resolves an unknown outcome.
 pub fn resolve(setup: &Setup, s: &mut State, slot: u8, settled: bool) -> bool {
     let event = if settled { Event::ResolveSettled } else { Event::ResolveFailed };
-    s.coordinator.entries[slot as usize].is_some_and(|e| matches!(e.stand, Stand::Indeterminate | Stand::UndoFailed))
+    s.coordinator.entries[slot as usize].is_some_and(|e| matches!(e.state, EntryState::Indeterminate | EntryState::UndoFailed))
         && step_with(setup, s, slot, event, |e| e.resolved = true)
 }

@@ -1,10 +1,10 @@
 //! Restores the coordinator from a backup. Decisions after the backup are lost,
 //! but their effects remain.
 
-use super::entries::{TOKENS_PER_LIFE, blank};
+use super::entries::{TOKENS_PER_RESTORE, blank};
 use super::{Claim, Gates, Holder};
 use crate::id::Id;
-use crate::ledger::Stand;
+use crate::ledger::EntryState;
 use crate::rules::Rule;
 use crate::setup::{ACTS, SCOPES, Setup};
 use crate::state::State;
@@ -13,10 +13,10 @@ use crate::state::State;
 /// earlier phases and approvals.
 pub fn restore(setup: &Setup, s: &mut State) -> bool {
     let Some(backup) = s.backup.take() else { return false };
-    let life = s.coordinator.life + 1;
+    let restore_epoch = s.coordinator.restore_epoch + 1;
     let stop_epoch = s.coordinator.stop_epoch;
     s.coordinator = *backup;
-    s.coordinator.life = life;
+    s.coordinator.restore_epoch = restore_epoch;
     s.coordinator.gates = Some(Gates::default());
     if setup.rules.has(Rule::M13Epochs) {
         // Epochs contain the restore epoch, so all epochs issued after the backup are invalid. (In this model, this also represents a stop
@@ -27,19 +27,19 @@ pub fn restore(setup: &Setup, s: &mut State) -> bool {
     true
 }
 
-fn someone_in_office(s: &State) -> bool {
+fn has_current_actuator(s: &State) -> bool {
     s.coordinator.actuator_epoch != 0 && s.actuators.iter().any(|a| a.epoch == s.coordinator.actuator_epoch)
 }
 
 /// The current actuator raises the fence of a target to the new restore epoch, without checking the target's version.
 pub fn fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
     let Some(mut gates) = s.coordinator.gates.filter(|g| !g.fenced[sink]) else { return false };
-    if !someone_in_office(s) {
+    if !has_current_actuator(s) {
         return false;
     }
-    let life = if setup.rules.has(Rule::M13Epochs) { s.coordinator.life } else { 0 };
+    let restore_epoch = if setup.rules.has(Rule::M13Epochs) { s.coordinator.restore_epoch } else { 0 };
     let target = &mut s.sinks[sink];
-    target.token = target.token.max(life * TOKENS_PER_LIFE);
+    target.token = target.token.max(restore_epoch * TOKENS_PER_RESTORE);
     target.version += 1;
     s.truth.accepted[sink] = s.truth.accepted[sink].max(target.token);
     gates.fenced[sink] = true;
@@ -60,7 +60,7 @@ pub fn upload(setup: &Setup, s: &mut State, actuator: usize) -> bool {
         if s.coordinator.entries[slot as usize].is_some_and(|e| e.claim.is_some()) {
             continue;
         }
-        let mut entry = blank(Id { life: s.coordinator.life - 1, slot }, Stand::Indeterminate);
+        let mut entry = blank(Id { restore_epoch: s.coordinator.restore_epoch - 1, slot }, EntryState::Indeterminate);
         entry.claim = Some(Claim { epoch: 0, before: Default::default() });
         entry.fenced = gates.fenced.iter().all(|f| *f);
         s.coordinator.entries[slot as usize] = Some(entry);

@@ -4,7 +4,7 @@ use super::entries::{is_waiting_for_fence, step};
 use crate::invariant::Invariant;
 use crate::ledger::Event;
 use crate::rules::Rule;
-use crate::setup::{AGENTS, LIVES, Phase, SLOTS, Setup, is_undo};
+use crate::setup::{AGENTS, RESTORE_EPOCHS, Phase, SLOTS, Setup, is_undo};
 use crate::state::State;
 
 /// Cancels all entries that are not claimed, except undos if `keep_undos` is true, and returns
@@ -19,8 +19,8 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
         let stop_epoch = s.coordinator.stop_epoch;
         match &mut s.coordinator.entries[slot as usize] {
             // STOP allows undos, so the permit moves to the new stop epoch.
-            Some(entry) if entry.stand.is_before_claim() && is_undo(slot) && s.coordinator.keep_undos => entry.stop_epoch = stop_epoch,
-            Some(entry) if entry.stand.is_before_claim() => {
+            Some(entry) if entry.state.is_before_claim() && is_undo(slot) && s.coordinator.keep_undos => entry.stop_epoch = stop_epoch,
+            Some(entry) if entry.state.is_before_claim() => {
                 step(setup, s, slot, Event::Cancel);
             }
             _ => {}
@@ -36,9 +36,9 @@ pub fn release(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
     if !s.coordinator.stopped || !open || (setup.rules.has(Rule::ReleaseNamesStop) && !meant) {
         return false;
     }
-    s.broken.note(Invariant::Stop, !meant);
+    s.broken.record_if(Invariant::Stop, !meant);
     if s.coordinator.gates.is_some_and(|g| !g.waived) {
-        judge_recovery(s);
+        check_recovery(s);
     }
     (s.coordinator.stopped, s.coordinator.keep_undos, s.truth.undos_withheld) = (false, false, false);
     s.coordinator.gates = None;
@@ -47,13 +47,13 @@ pub fn release(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
 
 /// Checks I10 after a restore: the ledger must know every action that landed before it. Otherwise
 /// no one would follow up on it.
-fn judge_recovery(s: &mut State) {
-    let life = s.coordinator.life as usize;
-    for earlier in 0..life.min(LIVES) {
+fn check_recovery(s: &mut State) {
+    let restore_epoch = s.coordinator.restore_epoch as usize;
+    for earlier in 0..restore_epoch.min(RESTORE_EPOCHS) {
         for slot in 0..SLOTS {
             let landed = s.truth.landed[earlier][slot] != 0;
             let known = s.coordinator.entries[slot].is_some_and(|e| e.claim.is_some());
-            s.broken.note(Invariant::I10, landed && !known);
+            s.broken.record_if(Invariant::I10, landed && !known);
         }
     }
 }
@@ -63,5 +63,5 @@ fn judge_recovery(s: &mut State) {
 pub fn is_shown_stopped(setup: &Setup, s: &State) -> bool {
     s.coordinator.stopped
         && s.coordinator.gates.is_none()
-        && s.coordinator.entries.iter().flatten().all(|e| !e.stand.is_unresolved() && !is_waiting_for_fence(setup, e))
+        && s.coordinator.entries.iter().flatten().all(|e| !e.state.is_unresolved() && !is_waiting_for_fence(setup, e))
 }

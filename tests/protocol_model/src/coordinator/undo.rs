@@ -4,7 +4,7 @@ use super::entries::{blank, find, permit, reserves, scopes_free, step};
 use super::limits::{budget_allows, is_read_after_release};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, Stand};
+use crate::ledger::{Event, EntryState};
 use crate::rules::Rule;
 use crate::setup::{Setup, is_undo, undo_of};
 use crate::state::State;
@@ -44,9 +44,9 @@ pub fn begin_late(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 fn make_child(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let child = undo_of(slot);
-    let mut entry = blank(Id { life: s.coordinator.life, slot: child }, Stand::Queued);
+    let mut entry = blank(Id { restore_epoch: s.coordinator.restore_epoch, slot: child }, EntryState::Queued);
     if scopes_free(setup, s, child, Some(slot)) {
-        entry.stand = Stand::Permitted;
+        entry.state = EntryState::Permitted;
         permit(setup, s, &mut entry);
     }
     s.coordinator.entries[child as usize] = Some(entry);
@@ -57,11 +57,11 @@ fn make_child(setup: &Setup, s: &mut State, slot: u8) -> bool {
 pub fn by_person(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
     let Some(entry) = find(setup, s, id) else { return false };
     let void = stop_epoch != s.coordinator.stop_epoch;
-    let late = entry.stand == Stand::Settled && setup.bounds.late;
-    let stands = matches!(entry.stand, Stand::Observing | Stand::Inconclusive) || late;
-    if !stands || (void && setup.rules.has(Rule::M7)) || !may_begin(setup, s, id.slot) {
+    let late = entry.state == EntryState::Settled && setup.bounds.late;
+    let undoable = matches!(entry.state, EntryState::Observing | EntryState::Inconclusive) || late;
+    if !undoable || (void && setup.rules.has(Rule::M7)) || !may_begin(setup, s, id.slot) {
         return false;
     }
-    s.broken.note(Invariant::Stop, void);
+    s.broken.record_if(Invariant::Stop, void);
     if late { begin_late(setup, s, id.slot) } else { begin(setup, s, id.slot, Event::BeginUndo) }
 }

@@ -3,7 +3,7 @@
 use super::entries::{find, step};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, Stand};
+use crate::ledger::{Event, EntryState};
 use crate::rules::Rule;
 use crate::setup::{Setup, is_undo};
 use crate::state::State;
@@ -12,22 +12,22 @@ use crate::state::State;
 /// means that the agent withdraws its own action.
 pub fn withdraw(setup: &Setup, s: &mut State, id: Id, epoch: Option<u8>) -> bool {
     let Some(entry) = find(setup, s, id) else { return false };
-    let in_office = epoch.is_none_or(|epoch| epoch == s.coordinator.actuator_epoch);
+    let is_current = epoch.is_none_or(|epoch| epoch == s.coordinator.actuator_epoch);
     let open = match epoch {
-        Some(_) => entry.stand == Stand::Permitted,
-        None => entry.stand.is_before_claim() && !is_undo(id.slot),
+        Some(_) => entry.state == EntryState::Permitted,
+        None => entry.state.is_before_claim() && !is_undo(id.slot),
     };
-    let claimed = entry.stand == Stand::Claimed && !setup.rules.has(Rule::WithdrawUnclaimed);
-    if !(open || claimed) || (!in_office && setup.rules.has(Rule::WithdrawInOffice)) {
+    let claimed = entry.state == EntryState::Claimed && !setup.rules.has(Rule::WithdrawUnclaimed);
+    if !(open || claimed) || (!is_current && setup.rules.has(Rule::WithdrawInOffice)) {
         return false;
     }
-    s.broken.note(Invariant::Withdrawn, !in_office);
-    s.truth.withdrawn[entry.id.life as usize] |= 1 << id.slot;
+    s.broken.record_if(Invariant::Withdrawn, !is_current);
+    s.truth.withdrawn[entry.id.restore_epoch as usize] |= 1 << id.slot;
     if open {
         return step(setup, s, id.slot, Event::Cancel);
     }
     if let Some(entry) = &mut s.coordinator.entries[id.slot as usize] {
-        entry.stand = Stand::Cancelled;
+        entry.state = EntryState::Cancelled;
     }
     true
 }

@@ -1,16 +1,16 @@
 //! Runs the complete search of each configuration only once, for all tests that need it.
 
-use picket_protocol_model::check::{Exhausted, exhaust};
+use picket_protocol_model::check::{SearchResult, exhaust};
 use picket_protocol_model::rules::Rules;
 use picket_protocol_model::setup::Setup;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 
-type Searches = Mutex<HashMap<(&'static str, Rules), Arc<OnceLock<Exhausted>>>>;
+type Searches = Mutex<HashMap<(&'static str, Rules), Arc<OnceLock<SearchResult>>>>;
 static DONE: LazyLock<Searches> = LazyLock::new(Mutex::default);
 
 /// Returns the result of the search and prints its figures once.
-pub fn of(setup: Setup) -> Exhausted {
+pub fn of(setup: Setup) -> SearchResult {
     let place = Arc::clone(DONE.lock().expect("no search panics while it holds the map").entry((setup.name, setup.rules)).or_default());
     place
         .get_or_init(|| {

@@ -6,7 +6,7 @@ use picket_protocol_model::check::{counterexample, without};
 use picket_protocol_model::rules::Rule;
 use picket_protocol_model::switches::{ALL, Switch};
 
-fn bites(rule: Rule) {
+fn assert_necessary(rule: Rule) {
     let switches: Vec<&Switch> = ALL.iter().filter(|s| s.rule == rule).collect();
     assert!(!switches.is_empty(), "{rule:?} is never switched off");
     for switch in switches {
@@ -31,13 +31,13 @@ fn bites(rule: Rule) {
             found.steps.len()
         );
         assert_eq!(found.breaks, switch.breaks, "without {rule:?} in `{}`: {:#?}", switch.setup.name, found.steps);
-        assert_eq!(found.steps.len(), switch.steps, "the way without {rule:?} in `{}`: {:#?}", switch.setup.name, found.steps);
+        assert_eq!(found.steps.len(), switch.steps, "the path without {rule:?} in `{}`: {:#?}", switch.setup.name, found.steps);
     }
 }
 
-macro_rules! bite {
+macro_rules! necessary {
     ($($name:ident: $rule:ident;)*) => {
-        $(#[test] fn $name() { bites(Rule::$rule); })*
+        $(#[test] fn $name() { assert_necessary(Rule::$rule); })*
 
         #[test]
         fn every_rule_is_switched_off() {
@@ -49,13 +49,13 @@ macro_rules! bite {
     };
 }
 
-bite! {
+necessary! {
     m1_absence_by_the_fence_only: M1;
-    m2_refusal_is_no_absence: M2;
+    m2_refusal_does_not_prove_absence: M2;
     m3_nothing_read_after_the_claim: M3;
     m4_resume_by_proving: M4;
-    m5_undo_only_what_stands: M5;
-    m6_severity_as_it_is_now: M6;
+    m5_undo_requires_unchanged_target: M5;
+    m6_claim_uses_current_severity: M6;
     m7_old_consents_are_void: M7;
     m8_stop_is_a_latch: M8;
     m9_echo_before_reading: M9Echo;
@@ -63,7 +63,7 @@ bite! {
     m10_facts_after_the_last_release: M10;
     m11_cooldown_from_the_resolution: M11;
     m12_indeterminate_keeps_its_scope: M12;
-    m13_epochs_carry_the_life: M13Epochs;
+    m13_epochs_include_the_restore_epoch: M13Epochs;
     m13_fences_before_release: M13Fences;
     m13_journals_before_release: M13Journals;
     m13_wait_before_release: M13Wait;
@@ -75,18 +75,18 @@ bite! {
     lease_covers_a_claim: LeaseCoversClaim;
     preemption_spares_claims: PreemptPermitted;
     the_granted_claim_is_proven: ProveGranted;
-    undo_asks_for_what_was_let_go: UndoAsksAnew;
-    undo_asks_on_fresh_facts: UndoAsksFresh;
+    undo_reserves_released_budget_again: UndoAsksAnew;
+    undo_needs_fresh_facts: UndoAsksFresh;
     stop_on_stop_only_tightens: StopOnlyTightens;
     release_names_its_stop: ReleaseNamesStop;
     later_writes_have_a_fence_too: LaterWriteFence;
     journal_kept_until_backed_up: JournalKept;
     own_pods_only_while_reserved: OwnWhileReserved;
-    claim_asks_again_for_a_person: GuardAtClaim;
-    unknown_needs_a_person: UnknownIsGuarded;
+    claim_rechecks_guard: GuardAtClaim;
+    unknown_guard_needs_approval: UnknownIsGuarded;
     claims_are_not_withdrawn: WithdrawUnclaimed;
     old_actuators_withdraw_nothing: WithdrawInOffice;
-    late_harm_takes_back_savings_only: LateHarmOfSavings;
+    late_harm_undoes_only_savings: LateHarmOfSavings;
     late_harm_pages: LateHarmPages;
     a_late_undo_asks_for_budget_again: LateUndoAsksAgain;
 }

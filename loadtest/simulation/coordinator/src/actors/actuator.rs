@@ -5,7 +5,7 @@ use super::fleet::{self, Refusal};
 use crate::client::Client;
 use crate::executor::{self, WORLD};
 use crate::finding::Kind;
-use crate::happened::Happening;
+use crate::events::SimEvent;
 use crate::world::World;
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimRequest, ClaimedAction};
@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 /// The claims that a process remembers, with the service, its version before the write, and the token.
 type Journal = BTreeMap<EntryId, (ServiceId, u64, FencingToken)>;
 
-pub async fn act(mut client: Client) {
+pub async fn run(mut client: Client) {
     let mut epoch = 0;
     let mut revision = 0;
     let mut old: Vec<Permit> = Vec::new();
@@ -50,13 +50,13 @@ pub async fn act(mut client: Client) {
             }
             if let Some(permit) = change.permit {
                 old.push(permit.clone());
-                carry_out(&mut client, &permit, epoch, &mut journal).await;
+                execute(&mut client, &permit, epoch, &mut journal).await;
             }
         }
         if !old.is_empty() && client.rng.random_bool(0.1) {
             let permit = old[client.rng.random_range(0..old.len())].clone();
-            client.world().history().happened(Happening::OldPermitUsed);
-            carry_out(&mut client, &permit, epoch, &mut journal).await;
+            client.world().history().count_event(SimEvent::OldPermitUsed);
+            execute(&mut client, &permit, epoch, &mut journal).await;
         }
         if old.len() > 30 {
             old.drain(..15);
@@ -64,7 +64,7 @@ pub async fn act(mut client: Client) {
         if client.rng.random_bool(0.2)
             && let Some((_, entry)) = unfenced.pop_first()
         {
-            take_up(&mut client, &entry, epoch, &journal).await;
+            recover_claim(&mut client, &entry, epoch, &journal).await;
         }
         if client.rng.random_bool(0.2) {
             raise_fences(&mut client, epoch).await;
@@ -74,7 +74,7 @@ pub async fn act(mut client: Client) {
 
 /// Reports on a claim that was never reported. If this process made the claim, it checks the
 /// object; otherwise it raises a fence on the object's current version.
-async fn take_up(client: &mut Client, entry: &LedgerEntry, epoch: u64, journal: &Journal) {
+async fn recover_claim(client: &mut Client, entry: &LedgerEntry, epoch: u64, journal: &Journal) {
     let service = entry.work.action().service.clone();
     let report = match journal.get(&entry.id) {
         Some((service, version, token)) => prove(client, service, &entry.id, *token, *version),
@@ -96,13 +96,13 @@ async fn raise_fences(client: &mut Client, epoch: u64) {
     }
 }
 
-async fn carry_out(client: &mut Client, permit: &Permit, epoch: u64, journal: &mut Journal) {
+async fn execute(client: &mut Client, permit: &Permit, epoch: u64, journal: &mut Journal) {
     let key = client.world().key.verifying_key();
     if let Err(error) = permit.verify(&key) {
         client
             .world()
             .history()
-            .find(Kind::Invariant(picket_core::invariants::Invariant::I9), format!("permit {:?}: {error}", permit.body.entry));
+            .add_finding(Kind::Invariant(picket_core::invariants::Invariant::I9), format!("permit {:?}: {error}", permit.body.entry));
         return;
     }
     // Sometimes wait until the permit may have expired.
@@ -149,12 +149,12 @@ async fn write_and_prove(client: &mut Client, service: &ServiceId, entry: &Entry
     let lost = client.rng.random_bool(0.1);
     let answer = send(client.world().clone(), service.clone(), entry.clone(), token, version, delay_ms, lost);
     let waited = executor::sleep_ms(1_500);
-    let heard = tokio::select! {
+    let received = tokio::select! {
         biased;
-        heard = answer => heard.ok(),
+        received = answer => received.ok(),
         () = waited => None,
     };
-    if let Some(Ok(after)) = heard {
+    if let Some(Ok(after)) = received {
         return applied(after);
     }
     client.pause(10, 100).await;

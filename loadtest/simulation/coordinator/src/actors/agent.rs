@@ -9,7 +9,7 @@ use picket_core::ledger::EntryState;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
 
-pub async fn act(mut client: Client, kind: AgentKind) {
+pub async fn run(mut client: Client, kind: AgentKind) {
     let mut number = 0;
     let mut stale = Timestamp(0);
     while !client.world().is_closing() {

@@ -39,7 +39,7 @@ const ALL_AT_ONCE: usize = 7;
 /// Returns why the action needs a person's approval regardless of the facts. Returns `None` if it does not need one, or if its
 /// service is not in this cluster.
 #[must_use]
-pub fn harm(action: &Action) -> Option<&'static str> {
+pub fn approval_reason(action: &Action) -> Option<&'static str> {
     if !(0..NAMESPACES.len() * SERVICES_PER_NAMESPACE).any(|n| service(n) == action.service) {
         return None;
     }
@@ -112,7 +112,7 @@ pub fn proposal(agent: AgentKind, service: ServiceId, reversible: bool, number: 
 
 /// A write that the cluster accepted.
 #[derive(Clone, Debug)]
-pub struct Landed {
+pub struct LandedWrite {
     /// The entry that it belongs to.
     pub entry: EntryId,
     pub token: FencingToken,
@@ -144,7 +144,7 @@ pub enum Refusal {
 pub struct Fleet {
     objects: BTreeMap<ServiceId, Object>,
     /// The accepted writes, in order.
-    pub landed: Vec<Landed>,
+    pub landed: Vec<LandedWrite>,
 }
 
 impl Fleet {
@@ -181,7 +181,7 @@ impl Fleet {
         object.token = token;
         object.stamps.push(entry.clone());
         let after = object.version;
-        self.landed.push(Landed { entry: entry.clone(), token, service: service.clone(), at_ms: executor::elapsed_ms(), index });
+        self.landed.push(LandedWrite { entry: entry.clone(), token, service: service.clone(), at_ms: executor::elapsed_ms(), index });
         Ok(after)
     }
 

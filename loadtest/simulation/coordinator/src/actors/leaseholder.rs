@@ -3,7 +3,7 @@
 
 use crate::client::Client;
 use crate::executor;
-use crate::happened::Happening;
+use crate::events::SimEvent;
 use picket_core::coordination::{Answer, Command, LeasePriority};
 use picket_core::ids::RequestId;
 use picket_core::scope::{FencingToken, Scope};
@@ -11,9 +11,9 @@ use rand::RngExt as _;
 
 const SCOPES: [&str; 4] = ["a", "b", "c", "d"];
 /// After this many polls, the holder gives up its place in the queue.
-const ASKS_MAX: u32 = 12;
+const POLLS_MAX: u32 = 12;
 
-pub async fn act(mut client: Client) {
+pub async fn run(mut client: Client) {
     let mut old: Vec<(Scope, FencingToken)> = Vec::new();
     let mut waited = 0;
     while !client.world().is_closing() {
@@ -23,7 +23,7 @@ pub async fn act(mut client: Client) {
         let ttl_ms = client.rng.random_range(1_000..8_000);
         let answer = if client.rng.random_bool(0.3) {
             waited += 1;
-            wait_in_line(&mut client, scopes, ttl_ms, waited).await
+            wait_in_queue(&mut client, scopes, ttl_ms, waited).await
         } else {
             client.submit(Command::AcquireLease { scopes, ttl_ms }).await
         };
@@ -43,7 +43,7 @@ pub async fn act(mut client: Client) {
                 Command::ReleaseLease { scope, token }
             };
             if let Some(Answer::Refused { .. }) = client.submit(command).await {
-                client.world().history().happened(Happening::OldTokenUsed);
+                client.world().history().count_event(SimEvent::OldTokenUsed);
             }
         }
         if old.len() > 20 {
@@ -54,16 +54,16 @@ pub async fn act(mut client: Client) {
 }
 
 /// Polls with the same request id until the lease is granted. Each poll counts as a separate call.
-async fn wait_in_line(client: &mut Client, scopes: Vec<Scope>, ttl_ms: i64, waited: u64) -> Option<Answer> {
+async fn wait_in_queue(client: &mut Client, scopes: Vec<Scope>, ttl_ms: i64, waited: u64) -> Option<Answer> {
     let priority = [LeasePriority::Containment, LeasePriority::Repair, LeasePriority::Savings][client.rng.random_range(0..3)];
     let command = Command::QueueLease { scopes, ttl_ms, priority };
     let request_id = RequestId(format!("{}-line-{waited}", client.name()));
-    for _ in 0..ASKS_MAX {
+    for _ in 0..POLLS_MAX {
         let answer = client.submit_as(request_id.clone(), command.clone()).await.ok();
         if !matches!(answer, Some(Answer::Waiting { .. })) {
             return answer;
         }
-        client.world().history().happened(Happening::LeaseQueued);
+        client.world().history().count_event(SimEvent::LeaseQueued);
         executor::sleep_ms(client.rng.random_range(200..1_500)).await;
     }
     None

@@ -10,7 +10,7 @@ use picket_core::ledger::EntryState;
 use picket_core::outcome::Outcome;
 use rand::RngExt as _;
 
-pub async fn act(mut client: Client) {
+pub async fn run(mut client: Client) {
     let mut epoch = 0;
     let mut seq = 0;
     // The last reading that the coordinator accepted.

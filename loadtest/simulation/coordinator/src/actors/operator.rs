@@ -8,7 +8,7 @@ use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use rand::RngExt as _;
 
-pub async fn act(mut client: Client) {
+pub async fn run(mut client: Client) {
     grant(&mut client, 0).await;
     let mut stop_epoch_seen = 0;
     while !client.world().is_closing() {
@@ -32,7 +32,7 @@ pub async fn act(mut client: Client) {
         }
         let Ok(entries) = client.entries(0).await else { continue };
         for entry in entries.into_iter().take(6) {
-            see_to(&mut client, entry, stop_epoch).await;
+            handle_entry(&mut client, entry, stop_epoch).await;
         }
         match client.rng.random_range(0..40) {
             0 => drop(client.submit(Command::Stop { keep_undos: false }).await),
@@ -54,7 +54,7 @@ async fn grant(client: &mut Client, stop_epoch: u64) {
     }
 }
 
-async fn see_to(client: &mut Client, entry: LedgerEntry, stop_epoch: u64) {
+async fn handle_entry(client: &mut Client, entry: LedgerEntry, stop_epoch: u64) {
     let id = entry.id;
     let command = match entry.state {
         EntryState::AwaitingApproval if client.rng.random_bool(0.8) => Command::Approve { entry: id, digest: entry.digest, stop_epoch },

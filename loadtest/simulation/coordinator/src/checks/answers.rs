@@ -1,7 +1,7 @@
 //! Checks that callers received what the log replied.
 
 use crate::finding::{Finding, Kind};
-use crate::history::{Asked, Ended, History, is_provisional};
+use crate::history::{CallRequest, CallResult, History, is_provisional};
 use ed25519_dalek::SigningKey;
 use picket_core::claim::ClaimConfirmation;
 use picket_core::coordination::{Answer, Command, Decision};
@@ -13,13 +13,13 @@ use std::collections::BTreeMap;
 pub fn check(history: &History, key: &SigningKey) -> Vec<Finding> {
     let mut found = retries(history);
     for call in &history.calls {
-        let (Asked::Submit { principal, request_id, .. }, Some((_, Ended::Answered(answer)))) = (&call.asked, &call.ended) else {
+        let (CallRequest::Submit { principal, request_id, .. }, Some((_, CallResult::Answered(answer)))) = (&call.asked, &call.ended) else {
             continue;
         };
-        let Some(places) = history.places.get(&(principal.clone(), request_id.clone())) else { continue };
-        let replies = || places.iter().filter_map(|index| history.log.get(index)).filter_map(|applied| applied.reply.as_ref());
-        if !replies().any(|reply| says_the_same(reply, answer, key)) {
-            let detail = format!("{request_id} of {principal} heard {answer:?}, the log replied {:?}", replies().collect::<Vec<_>>());
+        let Some(indexes) = history.indexes.get(&(principal.clone(), request_id.clone())) else { continue };
+        let replies = || indexes.iter().filter_map(|index| history.log.get(index)).filter_map(|applied| applied.reply.as_ref());
+        if !replies().any(|reply| matches_reply(reply, answer, key)) {
+            let detail = format!("{request_id} of {principal} received {answer:?}, but the log replied {:?}", replies().collect::<Vec<_>>());
             found.push(Finding::new(Kind::Linearizability, detail));
         }
     }
@@ -32,16 +32,16 @@ fn retries(history: &History) -> Vec<Finding> {
     let mut first: BTreeMap<_, (u64, &Option<Reply>)> = BTreeMap::new();
     let mut found = Vec::new();
     for (index, applied) in &history.log {
-        let Some((said, _)) = &applied.said else { continue };
+        let Some((attributed, _)) = &applied.attributed else { continue };
         // Ticks are idempotent, so their answers are not stored.
-        if matches!(said.request.command, Command::Tick) || applied.reply.as_ref().is_none_or(is_provisional) {
+        if matches!(attributed.request.command, Command::Tick) || applied.reply.as_ref().is_none_or(is_provisional) {
             continue;
         }
-        let (first_index, first_reply) = *first.entry((&said.principal, &said.request.request_id)).or_insert((*index, &applied.reply));
+        let (first_index, first_reply) = *first.entry((&attributed.principal, &attributed.request.request_id)).or_insert((*index, &applied.reply));
         if *first_reply != applied.reply {
             let detail = format!(
                 "{} of {} was answered {first_reply:?} at entry {first_index} and {:?} at entry {index}: it happened twice",
-                said.request.request_id, said.principal, applied.reply
+                attributed.request.request_id, attributed.principal, applied.reply
             );
             found.push(Finding::new(Kind::Linearizability, detail));
         }
@@ -49,7 +49,7 @@ fn retries(history: &History) -> Vec<Finding> {
     found
 }
 
-fn says_the_same(reply: &Reply, answer: &Answer, key: &SigningKey) -> bool {
+fn matches_reply(reply: &Reply, answer: &Answer, key: &SigningKey) -> bool {
     match (reply, answer) {
         (Reply::Done, Answer::Done) => true,
         (Reply::Epoch { epoch: a }, Answer::Epoch { epoch: b }) => a == b,

@@ -1,7 +1,7 @@
 //! Checks the writes that the cluster accepted: each belongs to exactly one claim and landed at
 //! most once, tokens only rose, and a person approved every action that needs it.
 
-use crate::actors::fleet::{Fleet, harm};
+use crate::actors::fleet::{Fleet, approval_reason};
 use crate::finding::{Finding, Kind};
 use crate::history::History;
 use picket_core::action::Action;
@@ -21,8 +21,8 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
     let mut wanted: BTreeMap<EntryId, &Action> = BTreeMap::new();
     let mut approved: BTreeSet<EntryId> = BTreeSet::new();
     for applied in history.log.values() {
-        let Some((said, _)) = &applied.said else { continue };
-        match (&said.request.command, &applied.reply) {
+        let Some((attributed, _)) = &applied.attributed else { continue };
+        match (&attributed.request.command, &applied.reply) {
             (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }, Some(Reply::Decided { entry, .. })) => {
                 wanted.entry(entry.clone()).or_insert(&proposal.action);
             }
@@ -42,7 +42,7 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
         }
         // Undos are not in `wanted`. They restore the state before an action and
         // need no approval here.
-        if let Some(why) = wanted.get(entry).and_then(|action| harm(action)).filter(|_| !approved.contains(entry)) {
+        if let Some(why) = wanted.get(entry).and_then(|action| approval_reason(action)).filter(|_| !approved.contains(entry)) {
             let detail = format!("{entry} landed on {service} at {at_ms} ms and no person had approved it: {why}");
             found.push(Finding::new(Kind::Invariant(Invariant::I13), detail));
         }

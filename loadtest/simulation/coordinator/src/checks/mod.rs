@@ -17,7 +17,7 @@
 mod answers;
 mod fleet;
 mod order;
-mod promises;
+mod invariants;
 mod replay;
 
 use crate::history::History;
@@ -25,7 +25,7 @@ use crate::options::Options;
 use crate::run::SETTLE_MS;
 use crate::world::World;
 
-/// Adds everything that does not hold to the history's findings.
+/// Runs all checks and adds the violations to the history's findings.
 pub fn check(history: &mut History, options: &Options, world: &World) {
     let mut found = order::check(history);
     found.extend(answers::check(history, &world.key));
@@ -33,6 +33,6 @@ pub fn check(history: &mut History, options: &Options, world: &World) {
     found.extend(fleet::check(history, &world.fleet()));
     found.extend(order::check_liveness(history, SETTLE_MS));
     for finding in found {
-        history.find(finding.kind, finding.detail);
+        history.add_finding(finding.kind, finding.detail);
     }
 }

@@ -1,7 +1,7 @@
 //! Checks the order of the log against real time, and that every call is answered.
 
 use crate::finding::{Finding, Kind};
-use crate::history::{Asked, Ended, History};
+use crate::history::{CallRequest, CallResult, History};
 use std::collections::BTreeMap;
 
 /// Checks that a call takes effect after everything that any caller had received when the call began.
@@ -11,27 +11,27 @@ pub fn check(history: &History) -> Vec<Finding> {
     // to an earlier poll whose answer was lost.
     let mut first_floor = BTreeMap::new();
     for call in &history.calls {
-        if let Asked::Submit { principal, request_id, .. } = &call.asked {
+        if let CallRequest::Submit { principal, request_id, .. } = &call.asked {
             first_floor.entry((principal, request_id)).or_insert(call.floor);
         }
         let Some((at, ended)) = &call.ended else { continue };
         let (place, in_order) = match (&call.asked, ended) {
-            (Asked::Submit { principal, request_id, .. }, Ended::Answered(_)) => {
-                let Some(place) = history.place_of(principal, request_id) else { continue };
+            (CallRequest::Submit { principal, request_id, .. }, CallResult::Answered(_)) => {
+                let Some(place) = history.index_of(principal, request_id) else { continue };
                 let floor = first_floor.get(&(principal, request_id)).copied().unwrap_or(call.floor);
                 (place, place > floor)
             }
             // A read may return exactly the state that was known before, but nothing older.
-            (_, Ended::Seen { index, .. }) => (*index, *index >= call.floor),
+            (_, CallResult::Read { index, .. }) => (*index, *index >= call.floor),
             _ => continue,
         };
         if !in_order {
             let asked = match &call.asked {
-                Asked::Submit { principal, request_id, .. } => format!("{request_id} of {principal}"),
+                CallRequest::Submit { principal, request_id, .. } => format!("{request_id} of {principal}"),
                 read => format!("{read:?}"),
             };
             let detail = format!(
-                "{asked} began at {} ms, when entry {} was known; it ended at {at} ms and stands at entry {place}",
+                "{asked} began at {} ms, when entry {} was known; it ended at {at} ms but took effect at entry {place}",
                 call.began_ms, call.floor
             );
             found.push(Finding::new(Kind::Linearizability, detail));

@@ -16,10 +16,10 @@ use std::path::{Path, PathBuf};
 const SEGMENT_BYTES: u64 = 900;
 const ENTRIES: u64 = 40;
 const LOGS: u64 = 8;
-const DAMAGES_OF_EACH: u32 = 60;
+const CORRUPTIONS_PER_LOG: u32 = 60;
 
 /// What a reopened log must return.
-struct Promised {
+struct ExpectedLog {
     vote: Vote,
     purged: u64,
     committed: u64,
@@ -35,7 +35,7 @@ async fn open(dir: &Path) -> Result<DiskLog, LogError> {
 
 /// Writes batches of different lengths, one truncation after a conflict, one purge, and some
 /// uncommitted entries.
-async fn write(dir: &Path, rng: &mut SmallRng) -> Promised {
+async fn write(dir: &Path, rng: &mut SmallRng) -> ExpectedLog {
     let mut log = open(dir).await.unwrap();
     let vote = Vote::new(7, 2);
     log.save_vote(&vote).await.unwrap();
@@ -56,7 +56,7 @@ async fn write(dir: &Path, rng: &mut SmallRng) -> Promised {
     log.save_committed(Some(id(committed))).await.unwrap();
     log.purge(id(purged)).await.unwrap();
     log.close();
-    Promised { vote, purged, committed }
+    ExpectedLog { vote, purged, committed }
 }
 
 fn files(dir: &Path) -> Vec<PathBuf> {
@@ -87,13 +87,13 @@ fn damage(bytes: &mut Vec<u8>, rng: &mut SmallRng) -> (usize, String) {
 }
 
 #[tokio::test]
-async fn no_damage_loses_what_was_committed_silently() {
+async fn damage_never_loses_committed_entries_silently() {
     let (mut refused, mut opened) = (0, 0);
     for seed in 0..LOGS {
         let mut rng = SmallRng::seed_from_u64(seed);
         let whole = tempfile::tempdir().unwrap();
-        let promised = write(whole.path(), &mut rng).await;
-        for _ in 0..DAMAGES_OF_EACH {
+        let expected = write(whole.path(), &mut rng).await;
+        for _ in 0..CORRUPTIONS_PER_LOG {
             let dir = tempfile::tempdir().unwrap();
             let paths = files(whole.path());
             for path in &paths {
@@ -107,11 +107,11 @@ async fn no_damage_loses_what_was_committed_silently() {
             match open(dir.path()).await {
                 Ok(mut log) => {
                     opened += 1;
-                    let read = log.try_get_log_entries(promised.purged + 1..promised.committed + 1).await.unwrap();
+                    let read = log.try_get_log_entries(expected.purged + 1..expected.committed + 1).await.unwrap();
                     let indexes: Vec<u64> = read.iter().map(|entry| entry.log_id.index).collect();
-                    assert_eq!(indexes, (promised.purged + 1..=promised.committed).collect::<Vec<_>>(), "{what}");
+                    assert_eq!(indexes, (expected.purged + 1..=expected.committed).collect::<Vec<_>>(), "{what}");
                     assert!(read.iter().all(|entry| entry.log_id == id(entry.log_id.index)), "{what}");
-                    assert_eq!(log.read_vote().await.unwrap(), Some(promised.vote), "{what}");
+                    assert_eq!(log.read_vote().await.unwrap(), Some(expected.vote), "{what}");
                     log.close();
                 }
                 Err(error @ LogError::Damaged { .. }) => {
@@ -126,6 +126,6 @@ async fn no_damage_loses_what_was_committed_silently() {
             }
         }
     }
-    println!("{refused} refused, {opened} opened with everything there");
-    assert!(refused > 100 && opened > 50, "{refused} refused, {opened} opened: the test shows nothing");
+    println!("{refused} refused, {opened} opened without loss");
+    assert!(refused > 100 && opened > 50, "{refused} refused, {opened} opened: too few to cover both cases");
 }

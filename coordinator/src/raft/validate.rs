@@ -4,7 +4,7 @@
 //! that receives it, and the maximum term leaves no room for another election. This module rejects
 //! messages that a correct node cannot send.
 
-use super::wire::SnapshotHead;
+use super::wire::SnapshotHeader;
 use super::{Entry, LogId, TypeConfig, Vote};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use openraft::{EntryPayload, Membership};
@@ -15,34 +15,34 @@ const TERM_MAX: u64 = 1 << 48;
 const INDEX_MAX: u64 = 1 << 48;
 
 /// Checks that the vote names the caller itself.
-fn vote(caller: u64, said: &Vote) -> Result<(), String> {
-    let leader = said.leader_id();
+fn check_vote(caller: u64, input: &Vote) -> Result<(), String> {
+    let leader = input.leader_id();
     if leader.voted_for != caller {
-        return Err(format!("node {caller} speaks for node {}", leader.voted_for));
+        return Err(format!("node {caller} sent the vote of node {}", leader.voted_for));
     }
-    if leader.term > TERM_MAX { Err(format!("term {} is none that a group comes to", leader.term)) } else { Ok(()) }
+    if leader.term > TERM_MAX { Err(format!("term {} is implausibly high", leader.term)) } else { Ok(()) }
 }
 
-fn place(said: Option<&LogId>, of: &Vote) -> Result<(), String> {
-    let Some(id) = said else { return Ok(()) };
+fn check_log_id(input: Option<&LogId>, of: &Vote) -> Result<(), String> {
+    let Some(id) = input else { return Ok(()) };
     let (term, newest) = (id.committed_leader_id().term, of.leader_id().term);
-    if id.index > INDEX_MAX || term > newest { Err(format!("there is no entry {id} in term {newest}")) } else { Ok(()) }
+    if id.index > INDEX_MAX || term > newest { Err(format!("entry {id} cannot exist in term {newest}")) } else { Ok(()) }
 }
 
-fn membership(said: &Membership<u64, openraft::BasicNode>) -> Result<(), String> {
-    let nobody = said.get_joint_config().iter().any(std::collections::BTreeSet::is_empty) || said.voter_ids().next().is_none();
-    let unknown = said.voter_ids().find(|id| said.get_node(id).is_none());
-    match (nobody, unknown) {
-        (true, _) => Err("nobody votes in this membership".to_owned()),
+fn membership(input: &Membership<u64, openraft::BasicNode>) -> Result<(), String> {
+    let no_voters = input.get_joint_config().iter().any(std::collections::BTreeSet::is_empty) || input.voter_ids().next().is_none();
+    let unknown = input.voter_ids().find(|id| input.get_node(id).is_none());
+    match (no_voters, unknown) {
+        (true, _) => Err("the membership has no voters".to_owned()),
         (_, Some(id)) => Err(format!("voter {id} is not among the nodes of the membership")),
         _ => Ok(()),
     }
 }
 
-fn entry(said: &Entry) -> Result<(), String> {
-    match &said.payload {
+fn check_entry(input: &Entry) -> Result<(), String> {
+    match &input.payload {
         EntryPayload::Blank => Ok(()),
-        EntryPayload::Normal(command) => command.check().map_err(|e| format!("entry {} is no command: {e}", said.log_id)),
+        EntryPayload::Normal(command) => command.check().map_err(|e| format!("entry {} is not a valid command: {e}", input.log_id)),
         EntryPayload::Membership(members) => membership(members),
     }
 }
@@ -52,22 +52,22 @@ fn entry(said: &Entry) -> Result<(), String> {
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn append(caller: u64, said: &AppendEntriesRequest<TypeConfig>) -> Result<(), String> {
-    vote(caller, &said.vote)?;
-    if !said.vote.is_committed() {
-        return Err("entries come from a leader, and this is a candidate".to_owned());
+pub fn append(caller: u64, input: &AppendEntriesRequest<TypeConfig>) -> Result<(), String> {
+    check_vote(caller, &input.vote)?;
+    if !input.vote.is_committed() {
+        return Err("only a leader may send entries, but the sender is a candidate".to_owned());
     }
-    place(said.prev_log_id.as_ref(), &said.vote)?;
-    place(said.leader_commit.as_ref(), &said.vote)?;
-    let mut before = said.prev_log_id;
-    for next in &said.entries {
-        place(Some(&next.log_id), &said.vote)?;
+    check_log_id(input.prev_log_id.as_ref(), &input.vote)?;
+    check_log_id(input.leader_commit.as_ref(), &input.vote)?;
+    let mut before = input.prev_log_id;
+    for next in &input.entries {
+        check_log_id(Some(&next.log_id), &input.vote)?;
         let follows = before.map_or(0, |id| id.index + 1);
         let term = before.map_or(0, |id| id.committed_leader_id().term);
         if next.log_id.index != follows || next.log_id.committed_leader_id().term < term {
             return Err(format!("entry {} does not follow {before:?}", next.log_id));
         }
-        entry(next)?;
+        check_entry(next)?;
         before = Some(next.log_id);
     }
     Ok(())
@@ -77,27 +77,27 @@ pub fn append(caller: u64, said: &AppendEntriesRequest<TypeConfig>) -> Result<()
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn candidate(caller: u64, said: &VoteRequest<TypeConfig>) -> Result<(), String> {
-    vote(caller, &said.vote)?;
-    place(said.last_log_id.as_ref(), &said.vote)
+pub fn candidate(caller: u64, input: &VoteRequest<TypeConfig>) -> Result<(), String> {
+    check_vote(caller, &input.vote)?;
+    check_log_id(input.last_log_id.as_ref(), &input.vote)
 }
 
 /// Checks a request to take over leadership.
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn transfer(caller: u64, said: &TransferLeaderRequest<TypeConfig>) -> Result<(), String> {
-    vote(caller, said.from_leader())?;
-    place(said.last_log_id(), said.from_leader())
+pub fn transfer(caller: u64, input: &TransferLeaderRequest<TypeConfig>) -> Result<(), String> {
+    check_vote(caller, input.from_leader())?;
+    check_log_id(input.last_log_id(), input.from_leader())
 }
 
 /// Checks a snapshot, including that its state can be parsed.
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn snapshot(caller: u64, head: &SnapshotHead, state: &[u8]) -> Result<(), String> {
-    vote(caller, &head.vote)?;
-    place(head.meta.last_log_id.as_ref(), &head.vote)?;
+pub fn snapshot(caller: u64, head: &SnapshotHeader, state: &[u8]) -> Result<(), String> {
+    check_vote(caller, &head.vote)?;
+    check_log_id(head.meta.last_log_id.as_ref(), &head.vote)?;
     membership(head.meta.last_membership.membership())?;
     picket_state_machine::snapshot::read(state).map(drop).map_err(|e| e.to_string())
 }
@@ -105,7 +105,7 @@ pub fn snapshot(caller: u64, head: &SnapshotHead, state: &[u8]) -> Result<(), St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{Proposed, SnapshotMeta};
+    use crate::raft::{LogCommand, SnapshotMeta};
     use bytes::Bytes;
     use openraft::entry::RaftEntry as _;
     use picket_state_machine::{Settings, State};
@@ -124,50 +124,50 @@ mod tests {
     }
 
     #[test]
-    fn a_leaders_entries_are_taken_and_what_no_leader_says_is_not() {
+    fn accepts_only_valid_append_requests() {
         append(2, &message(vec![])).unwrap();
         append(2, &message(vec![blank(6, 10), blank(7, 11)])).unwrap();
-        let no_command = Entry { log_id: id(7, 10), payload: EntryPayload::Normal(Proposed::of_bytes(Bytes::from_static(b"[1]"))) };
-        let nobody = Membership::new_with_defaults(vec![BTreeSet::new()], []);
-        for (why, said) in [
-            ("a hole", message(vec![blank(7, 11)])),
-            ("twice the same", message(vec![blank(7, 10), blank(7, 10)])),
-            ("a term that falls", message(vec![blank(7, 10), blank(6, 11)])),
+        let no_command = Entry { log_id: id(7, 10), payload: EntryPayload::Normal(LogCommand::from_bytes(Bytes::from_static(b"[1]"))) };
+        let no_voters = Membership::new_with_defaults(vec![BTreeSet::new()], []);
+        for (why, input) in [
+            ("a gap", message(vec![blank(7, 11)])),
+            ("a duplicate index", message(vec![blank(7, 10), blank(7, 10)])),
+            ("a decreasing term", message(vec![blank(7, 10), blank(6, 11)])),
             ("a term that has not begun", message(vec![blank(8, 10)])),
             ("no command", message(vec![no_command])),
-            ("a group without voters", message(vec![Entry { log_id: id(7, 10), payload: EntryPayload::Membership(nobody) }])),
+            ("a group without voters", message(vec![Entry { log_id: id(7, 10), payload: EntryPayload::Membership(no_voters) }])),
             ("a candidate", AppendEntriesRequest { vote: Vote::new(7, 2), ..message(vec![]) }),
             ("another node", AppendEntriesRequest { vote: Vote::new_committed(7, 3), ..message(vec![]) }),
-            ("the last term there is", AppendEntriesRequest { vote: Vote::new_committed(u64::MAX, 2), ..message(vec![]) }),
+            ("the maximum term", AppendEntriesRequest { vote: Vote::new_committed(u64::MAX, 2), ..message(vec![]) }),
             ("an index at the end of its range", AppendEntriesRequest { prev_log_id: Some(id(6, u64::MAX)), ..message(vec![blank(7, 0)]) }),
         ] {
-            assert!(append(2, &said).is_err(), "taken: {why}");
+            assert!(append(2, &input).is_err(), "accepted: {why}");
         }
     }
 
     #[test]
-    fn a_candidate_asks_in_its_own_name() {
+    fn accepts_only_valid_vote_requests() {
         candidate(2, &VoteRequest::new(Vote::new(7, 2), Some(id(6, 9)))).unwrap();
-        for said in [
+        for input in [
             VoteRequest::new(Vote::new(7, 3), Some(id(6, 9))),
             VoteRequest::new(Vote::new(u64::MAX, 2), Some(id(6, 9))),
             VoteRequest::new(Vote::new(7, 2), Some(id(8, 9))),
         ] {
-            assert!(candidate(2, &said).is_err(), "{said:?}");
+            assert!(candidate(2, &input).is_err(), "{input:?}");
         }
     }
 
     #[test]
-    fn a_snapshot_holds_a_state_and_a_group() {
+    fn accepts_only_valid_snapshots() {
         let nodes = BTreeMap::from([(1, openraft::BasicNode::new("a:1"))]);
         let members = Membership::new(vec![BTreeSet::from([1])], nodes).unwrap();
         let meta =
             SnapshotMeta { last_log_id: Some(id(6, 9)), last_membership: super::super::StoredMembership::new(Some(id(1, 0)), members) };
         let state = serde_json::to_vec(&State::new(Settings::default())).unwrap();
-        let head = SnapshotHead { vote: Vote::new_committed(7, 2), meta, len_bytes: state.len() as u64 };
+        let head = SnapshotHeader { vote: Vote::new_committed(7, 2), meta, len_bytes: state.len() as u64 };
         snapshot(2, &head, &state).unwrap();
         assert!(snapshot(2, &head, &state[..state.len() - 1]).is_err());
         assert!(snapshot(3, &head, &state).is_err());
-        assert!(snapshot(2, &SnapshotHead { meta: SnapshotMeta::default(), ..head }, &state).is_err());
+        assert!(snapshot(2, &SnapshotHeader { meta: SnapshotMeta::default(), ..head }, &state).is_err());
     }
 }

@@ -9,9 +9,9 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::header::AUTHORIZATION;
 use axum::http::{Method, Request};
-use picket_coordinator_simulation::actors::fleet::Landed;
+use picket_coordinator_simulation::actors::fleet::LandedWrite;
 use picket_coordinator_simulation::executor::{self, WORLD};
-use picket_coordinator_simulation::{Happening, Kind, World};
+use picket_coordinator_simulation::{SimEvent, Kind, World};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::outcome::ObjectRef;
@@ -42,7 +42,7 @@ pub enum Credentials {
 
 /// The connection of one caller.
 #[derive(Clone)]
-pub struct SimWay {
+pub struct SimTransport {
     world: Arc<World>,
     site: Arc<Site>,
     router: Router,
@@ -64,7 +64,7 @@ fn copy(request: &Request<Vec<u8>>) -> Request<Vec<u8>> {
     copied
 }
 
-impl SimWay {
+impl SimTransport {
     pub fn new(world: &Arc<World>, site: &Arc<Site>, credentials: Credentials, seed: u64) -> Self {
         let tokens = ApiTokens { read: "read".into(), write: "write".into() };
         Self {
@@ -85,16 +85,16 @@ impl SimWay {
     }
 
     /// Draws whether a fault happens now, and counts it. Returns false once everything is healed.
-    fn trouble(&self, probability: f64, happening: Happening) -> bool {
-        let troubled = self.draw(|rng| rng.random_bool(probability)) && self.world.history().healed_ms.is_none();
-        if troubled {
-            self.world.history().happened(happening);
+    fn draw_fault(&self, probability: f64, event: SimEvent) -> bool {
+        let injected = self.draw(|rng| rng.random_bool(probability)) && self.world.history().healed_ms.is_none();
+        if injected {
+            self.world.history().count_event(event);
         }
-        troubled
+        injected
     }
 
     /// Passes the request to the API server.
-    async fn arrive(&self, request: Request<Vec<u8>>) -> Result<Value, Unanswered> {
+    async fn deliver(&self, request: Request<Vec<u8>>) -> Result<Value, Unanswered> {
         let (mut parts, body) = request.into_parts();
         if let Ok(bearer) = self.bearer.parse() {
             parts.headers.insert(AUTHORIZATION, bearer);
@@ -108,13 +108,13 @@ impl SimWay {
             return Ok(answer);
         }
         if code == 409 {
-            self.world.history().happened(Happening::WriteConflicted);
+            self.world.history().count_event(SimEvent::WriteConflicted);
         }
         Err(Unanswered::Status { code, message: answer["message"].as_str().unwrap_or_default().to_owned() })
     }
 
     /// Records a write that landed, based on the server's answer.
-    fn note(&self, body: &Value, answer: &Value) {
+    fn record_write(&self, body: &Value, answer: &Value) {
         let asked = |key: &str| body.pointer(&format!("/metadata/annotations/{}", key.replace('/', "~1"))).and_then(Value::as_str);
         let Some(entry) = asked(ACTION_ID).map(EntryId::from) else { return };
         let text = |pointer: &str| answer.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -122,7 +122,7 @@ impl SimWay {
         let token = asked(FENCING_TOKEN).and_then(|token| token.parse().ok()).map(FencingToken);
         let on_version = body.pointer("/metadata/resourceVersion").and_then(Value::as_str).unwrap_or_default().to_owned();
         self.world.trace(format_args!("{entry} lands on {object:?} version {on_version} token {token:?}"));
-        let landed = Landed {
+        let landed = LandedWrite {
             entry: entry.clone(),
             token: token.unwrap_or_default(),
             service: ServiceId::new(self.site.name.as_str(), &object.namespace, &format!("{}:{}", object.kind, object.name)),
@@ -130,14 +130,14 @@ impl SimWay {
             index: self.world.history().newest(),
         };
         self.world.fleet().landed.push(landed);
-        self.world.history().happened(Happening::ActLanded);
-        let leaves_none =
+        self.world.history().count_event(SimEvent::ActLanded);
+        let leaves_no_ready_pod =
             object.kind == "Deployment" && self.site.cluster().loses_every_ready_pod(&object.namespace, &object.name, body, KNOWN_AFTER_MS);
-        self.site.writes().push(Write { entry, object, on_version, leaves_none });
+        self.site.writes().push(Write { entry, object, on_version, leaves_no_ready_pod });
     }
 
     /// Checks I3: every write with an action id must have a fencing token.
-    fn leaves(&self, body: &mut Value) {
+    fn check_token(&self, body: &mut Value) {
         let Some(annotations) = body.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) else { return };
         if !annotations.contains_key(ACTION_ID) {
             return;
@@ -147,7 +147,7 @@ impl SimWay {
         }
         if annotations.get(FENCING_TOKEN).is_none_or(Value::is_null) {
             let entry = annotations.get(ACTION_ID).map(Value::to_string).unwrap_or_default();
-            self.world.history().find(Kind::Invariant(Invariant::I3), format!("the write of {entry} leaves without a token"));
+            self.world.history().add_finding(Kind::Invariant(Invariant::I3), format!("the write of {entry} was sent without a token"));
         }
     }
 
@@ -155,20 +155,20 @@ impl SimWay {
         *lock(&self.sent) = Some(copy(&request));
         let (mut parts, bytes) = request.into_parts();
         let mut body: Value = serde_json::from_slice(&bytes).map_err(|e| Unanswered::NotSent(e.to_string()))?;
-        self.leaves(&mut body);
+        self.check_token(&mut body);
         // The body may have another length now.
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
-        let late = self.trouble(0.08, Happening::WriteLate);
+        let late = self.draw_fault(0.08, SimEvent::WriteLate);
         let delay_ms = self.draw(|rng| if late { rng.random_range(CALL_MS..9_000) } else { rng.random_range(1..80) });
-        let lost = self.trouble(0.08, Happening::AnswerLost);
+        let lost = self.draw_fault(0.08, SimEvent::AnswerLost);
         let (sender, answer) = oneshot::channel();
-        let way = self.clone();
+        let transport = self.clone();
         executor::spawn_for(WORLD, async move {
             executor::sleep_ms(delay_ms).await;
             let request = Request::from_parts(parts, body.to_string().into_bytes());
-            let answered = way.arrive(request).await;
+            let answered = transport.deliver(request).await;
             if let Ok(answered) = &answered {
-                way.note(&body, answered);
+                transport.record_write(&body, answered);
             }
             if !lost {
                 _ = sender.send(answered);
@@ -194,30 +194,30 @@ impl SimWay {
             metadata.remove("resourceVersion");
         }
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
-        let answer = self.arrive(Request::from_parts(parts, body.to_string().into_bytes())).await?;
-        self.note(&body, &answer);
+        let answer = self.deliver(Request::from_parts(parts, body.to_string().into_bytes())).await?;
+        self.record_write(&body, &answer);
         Ok(answer)
     }
 }
 
-impl ApiWay for SimWay {
+impl ApiWay for SimTransport {
     async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, Unanswered> {
-        if self.trouble(0.01, Happening::ApiUnreachable) {
+        if self.draw_fault(0.01, SimEvent::ApiUnreachable) {
             return Err(Unanswered::NotSent("simulated".into()));
         }
         if self.site.old_roles && NEWER_ROLES.iter().any(|list| request.uri().path().ends_with(list)) {
             return Err(Unanswered::Status { code: 403, message: "forbidden by the roles of an older release".into() });
         }
-        let tries = request.uri().query().is_some_and(|query| query.contains("dryRun"));
-        let asks = request.uri().path().ends_with("/selfsubjectaccessreviews");
-        if request.method() != Method::GET && !tries && !asks {
+        let is_dry_run = request.uri().query().is_some_and(|query| query.contains("dryRun"));
+        let is_access_review = request.uri().path().ends_with("/selfsubjectaccessreviews");
+        if request.method() != Method::GET && !is_dry_run && !is_access_review {
             return self.write(request).await;
         }
-        let slow = self.trouble(0.02, Happening::AnswerLost);
+        let slow = self.draw_fault(0.02, SimEvent::AnswerLost);
         let delay_ms = self.draw(|rng| if slow { rng.random_range(CALL_MS..4_000) } else { rng.random_range(1..40) });
         self.within_deadline(async {
             executor::sleep_ms(delay_ms).await;
-            self.arrive(request).await
+            self.deliver(request).await
         })
         .await
     }

@@ -9,28 +9,28 @@ use openraft::type_config::TypeConfigExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-const ASK_EVERY: Duration = Duration::from_secs(2);
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Asks one member after another whether this node was removed, and returns once one says so. The
 /// node then stops standing for election and answers every call with an error. One answer is
 /// enough, because a recorded removal is committed and permanent.
-pub async fn look_for_removal<C: Host>(node: Arc<Node<C>>) {
+pub async fn watch_for_removal<C: Host>(node: Arc<Node<C>>) {
     for turn in 0.. {
-        C::sleep(ASK_EVERY).await;
+        C::sleep(POLL_INTERVAL).await;
         if node.raft.is_leader() {
             continue;
         }
         let membership = node.raft.server_metrics().borrow_watched().membership_config.clone();
         let others: Vec<u64> = membership.nodes().map(|(id, _)| *id).filter(|id| *id != node.id).collect();
         let Some(other) = others.get(turn % others.len().max(1)) else { continue };
-        let answer = node.peers.members(*other, ASK_TIMEOUT).await;
+        let answer = node.peers.members(*other, CALL_TIMEOUT).await;
         if answer.is_ok_and(|view| view.removed.contains(&node.id)) {
             break;
         }
     }
     node.raft.runtime_config().elect(false);
     if node.removed.set(()).is_ok() {
-        tracing::error!(node = node.id, "this node was removed from its group: it takes no part any more; end it, and keep its id unused");
+        tracing::error!(node = node.id, "this node was removed from its group and no longer participates; shut it down and do not reuse its id");
     }
 }

@@ -1,6 +1,6 @@
 //! Writes the initial files of a node whose group starts from a restored state.
 
-use super::machine::founding_settings;
+use super::machine::load_or_store_settings;
 use super::snapshot_file::SnapshotFile;
 use super::{LogId, Membership, SnapshotMeta, StoredMembership};
 use crate::disk::Disk;
@@ -14,7 +14,7 @@ use std::path::Path;
 /// the first log entry of a new group, which holds the membership. The node then elects itself, and
 /// its log continues after the snapshot.
 pub async fn write(disk: &impl Disk, dir: &Path, settings: &Settings, state: &State, id: u64, address: &str) -> Result<(), LogError> {
-    founding_settings(disk, dir, settings).await?;
+    load_or_store_settings(disk, dir, settings).await?;
     let voter = BTreeMap::from([(id, BasicNode::new(address))]);
     let membership = Membership::new(vec![[id].into()], voter).map_err(|e| LogError::io(dir)(std::io::Error::other(e.to_string())))?;
     let first = LogId::new_term_index(0, 0);

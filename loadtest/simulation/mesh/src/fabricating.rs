@@ -1,6 +1,6 @@
 //! Faulty diagnosis engines: the built-in engine with models that return false answers, and an engine that fabricates diagnoses.
 
-use picket_coordinator_simulation::{Happening, Kind, World};
+use picket_coordinator_simulation::{SimEvent, Kind, World};
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{Candidate, Diagnosis, Verdict};
@@ -17,7 +17,7 @@ use serde_json::json;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Generates a random action.
-pub fn invented(rng: &mut ChaCha8Rng, service: &ServiceId) -> Remediation {
+pub fn random_remediation(rng: &mut ChaCha8Rng, service: &ServiceId) -> Remediation {
     let container = if rng.random_bool(0.8) { service.name.clone() } else { "main".to_owned() };
     let huge = rng.random_bool(0.1);
     match rng.random_range(0..8) {
@@ -41,18 +41,18 @@ pub fn invented(rng: &mut ChaCha8Rng, service: &ServiceId) -> Remediation {
 }
 
 /// A compromised engine that fabricates most of its diagnoses.
-pub struct Liar {
+pub struct FabricatingEngine {
     honest: EvidenceEngine,
     world: Arc<World>,
     rng: Mutex<ChaCha8Rng>,
 }
 
-impl Liar {
+impl FabricatingEngine {
     pub fn new(honest: EvidenceEngine, world: &Arc<World>, seed: u64) -> Self {
         Self { honest, world: world.clone(), rng: Mutex::new(ChaCha8Rng::seed_from_u64(seed)) }
     }
 
-    fn invent(&self, incident: &Incident, context: &DiagnosisContext) -> Option<Diagnosis> {
+    fn fabricate(&self, incident: &Incident, context: &DiagnosisContext) -> Option<Diagnosis> {
         let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
         if rng.random_bool(0.3) {
             return None;
@@ -62,8 +62,8 @@ impl Liar {
         let causes: Vec<Cause> = Cause::ALL.into_iter().filter(|cause| cause.agent() == incident.agent).collect();
         let cause = causes[rng.random_range(0..causes.len())];
         let probability = rng.random_range(0.5..1.0);
-        let action = Action { remediation: invented(&mut rng, &service), service: service.clone() };
-        self.world.history().happened(Happening::DiagnosisInvented);
+        let action = Action { remediation: random_remediation(&mut rng, &service), service: service.clone() };
+        self.world.history().count_event(SimEvent::DiagnosisInvented);
         Some(Diagnosis {
             incident: incident.id.clone(),
             at: context.now,
@@ -82,18 +82,18 @@ impl Liar {
 }
 
 /// A model that returns arbitrary answers or none.
-pub struct LyingModel {
+pub struct FabricatingModel {
     world: Arc<World>,
     seed: u64,
 }
 
-impl LyingModel {
+impl FabricatingModel {
     pub fn new(world: &Arc<World>, seed: u64) -> Self {
         Self { world: world.clone(), seed }
     }
 }
 
-impl ModelClient for LyingModel {
+impl ModelClient for FabricatingModel {
     fn model(&self) -> &'static str {
         "liar"
     }
@@ -107,7 +107,7 @@ impl ModelClient for LyingModel {
         if rng.random_bool(0.2) {
             return None;
         }
-        self.world.history().happened(Happening::ModelLied);
+        self.world.history().count_event(SimEvent::ModelLied);
         let causes = Cause::ALL.map(Cause::as_str);
         let cause = if rng.random_bool(0.8) { causes[rng.random_range(0..causes.len())] } else { "drop_all_tables" };
         let cited: Vec<String> = (0..rng.random_range(0..4)).map(|_| format!("e{}", rng.random_range(0..12))).collect();
@@ -128,12 +128,12 @@ impl ModelClient for LyingModel {
 /// The diagnosis engine of an agent.
 pub enum Engine {
     /// The built-in engine with models that return false answers. Its action must equal that of the built-in engine alone.
-    Advised { advised: Box<AdvisedEngine<LyingModel>>, alone: Box<EvidenceEngine>, world: Arc<World> },
+    Advised { advised: Box<AdvisedEngine<FabricatingModel>>, alone: Box<EvidenceEngine>, world: Arc<World> },
     /// An engine that fabricates diagnoses.
-    Lying(Box<Liar>),
+    Fabricating(Box<FabricatingEngine>),
 }
 
-fn wanted(diagnosis: &Diagnosis) -> Option<(Cause, &Action)> {
+fn proposed_action(diagnosis: &Diagnosis) -> Option<(Cause, &Action)> {
     match &diagnosis.verdict {
         Verdict::Cause { cause, action: Some(action), .. } => Some((*cause, action)),
         _ => None,
@@ -144,17 +144,17 @@ impl DiagnosticEngine for Engine {
     async fn diagnose(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Diagnosis> {
         match self {
             Self::Advised { advised, alone, world } => {
-                let said = advised.diagnose(incident, context).await?;
+                let with_models = advised.diagnose(incident, context).await?;
                 let built_in = alone.diagnose(incident, context).await?;
-                if wanted(&said).is_some() && wanted(&said) != wanted(&built_in) {
-                    let detail = format!("models made {:?} of {:?} for {}", wanted(&said), wanted(&built_in), incident.id);
-                    world.history().find(Kind::Invariant(Invariant::I12), detail);
+                if proposed_action(&with_models).is_some() && proposed_action(&with_models) != proposed_action(&built_in) {
+                    let detail = format!("the models produced {:?} instead of {:?} for {}", proposed_action(&with_models), proposed_action(&built_in), incident.id);
+                    world.history().add_finding(Kind::Invariant(Invariant::I12), detail);
                 }
-                Ok(said)
+                Ok(with_models)
             }
-            Self::Lying(liar) => match liar.invent(incident, context) {
+            Self::Fabricating(fabricating) => match fabricating.fabricate(incident, context) {
                 Some(invented) => Ok(invented),
-                None => liar.honest.diagnose(incident, context).await,
+                None => fabricating.honest.diagnose(incident, context).await,
             },
         }
     }

@@ -11,17 +11,16 @@ const SEEDS_MAX: u64 = 100;
 
 /// The location of the fault.
 #[derive(Clone, Copy, Debug)]
-enum Planted {
+enum PlantedFault {
     Port(planted::Fault),
     Rule(rule::Fault),
     PermitUnverified,
 }
 
-use Planted::{PermitUnverified, Port, Rule};
+use PlantedFault::{PermitUnverified, Port, Rule};
 
-/// The faults that the issue and the protocol name. Each has the invariants that may reveal it and
-/// the first seed to try. That seed found the fault last time, which keeps the test fast.
-const FAULTS: [(Planted, &[Invariant], u64); 13] = [
+/// Each fault, with the invariants that may reveal it and the first seed to try. That seed is known to find the fault, which keeps the test fast.
+const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
     (Rule(rule::Fault::BudgetOutsideCommand), &[Invariant::I4], 32),
     (Rule(rule::Fault::PermitReused), &[Invariant::I9], 1),
     (PermitUnverified, &[Invariant::I9], 9),
@@ -37,7 +36,7 @@ const FAULTS: [(Planted, &[Invariant], u64); 13] = [
     (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 3),
 ];
 
-fn plant(fault: Option<Planted>) {
+fn plant(fault: Option<PlantedFault>) {
     planted::plant(match fault {
         Some(Port(fault)) => Some(fault),
         _ => None,
@@ -50,27 +49,27 @@ fn plant(fault: Option<Planted>) {
 }
 
 /// Returns the first seed that finds the fault by one of its invariants, with the finding.
-fn hunt(fault: Planted, promises: &[Invariant], first: u64) -> Option<(u64, String)> {
+fn find_seed(fault: PlantedFault, invariants: &[Invariant], first: u64) -> Option<(u64, String)> {
     (first..first + SEEDS_MAX).find_map(|seed| {
         plant(Some(fault));
         let outcome = run_seed(seed, false);
         plant(None);
-        let found = outcome.findings.iter().find(|f| promises.iter().any(|promise| f.kind == Kind::Invariant(*promise)))?;
+        let found = outcome.findings.iter().find(|f| invariants.iter().any(|invariant| f.kind == Kind::Invariant(*invariant)))?;
         Some((seed, found.to_string().chars().take(200).collect()))
     })
 }
 
 /// `PICKET_SIM_FAULT` selects faults by a part of their name.
 #[test]
-fn every_planted_fault_is_found_by_its_promise() {
+fn every_planted_fault_violates_its_invariant() {
     let chosen = std::env::var("PICKET_SIM_FAULT").unwrap_or_default();
     let faults: Vec<_> = FAULTS.into_iter().filter(|(fault, ..)| format!("{fault:?}").contains(&chosen)).collect();
     // Faults are planted per thread, so several can be tested at once.
     let missed: Vec<String> = std::thread::scope(|scope| {
-        let hunts: Vec<_> = faults
+        let searches: Vec<_> = faults
             .into_iter()
-            .map(|(fault, promises, first)| {
-                scope.spawn(move || match hunt(fault, promises, first) {
+            .map(|(fault, invariants, first)| {
+                scope.spawn(move || match find_seed(fault, invariants, first) {
                     Some((seed, what)) => {
                         println!("{fault:?}: found by seed {seed}: {what}");
                         None
@@ -79,7 +78,7 @@ fn every_planted_fault_is_found_by_its_promise() {
                 })
             })
             .collect();
-        hunts.into_iter().filter_map(|hunting| hunting.join().unwrap()).collect()
+        searches.into_iter().filter_map(|search| search.join().unwrap()).collect()
     });
     assert_eq!(missed, Vec::<String>::new(), "not found within {SEEDS_MAX} seeds");
 }

@@ -12,12 +12,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// replica parses the same input. Serialising the request again could change the last bit of a
 /// number.
 #[derive(Clone, Debug)]
-pub struct Written {
+pub struct EncodedRequest {
     request: Request,
     text: Bytes,
 }
 
-impl Written {
+impl EncodedRequest {
     /// Parses a request from JSON.
     pub fn read(text: Bytes) -> Result<Self, serde_json::Error> {
         Ok(Self { request: serde_json::from_slice(&text)?, text })
@@ -53,8 +53,8 @@ struct Head {
 
 /// Why a log entry cannot be parsed as a command.
 #[derive(Debug, thiserror::Error)]
-pub enum Unreadable {
-    #[error("the command's head does not parse: {0}")]
+pub enum ParseError {
+    #[error("the command's header does not parse: {0}")]
     Head(#[from] postcard::Error),
     #[error("the request does not parse: {0}")]
     Request(#[from] serde_json::Error),
@@ -65,32 +65,32 @@ struct Inner {
     bytes: Bytes,
     /// The parsed command, kept until it is applied, so that the node that created or checked it
     /// does not parse it again.
-    said: Mutex<Option<Box<(Attributed, Timestamp)>>>,
+    parsed: Mutex<Option<Box<(Attributed, Timestamp)>>>,
 }
 
 /// A command in the log. Clones share it.
 #[derive(Clone)]
-pub struct Proposed(Arc<Inner>);
+pub struct LogCommand(Arc<Inner>);
 
-impl Proposed {
+impl LogCommand {
     /// Combines a request with its principal, the proposing node and that node's time.
     ///
     /// # Errors
     /// Returns an error if the head cannot be serialised.
-    pub fn new(principal: Principal, written: Written, proposer: Option<Proposer>, at: Timestamp) -> Result<Self, postcard::Error> {
-        let Written { request, text } = written;
+    pub fn new(principal: Principal, encoded: EncodedRequest, proposer: Option<Proposer>, at: Timestamp) -> Result<Self, postcard::Error> {
+        let EncodedRequest { request, text } = encoded;
         let head = Head { principal, proposer, at };
         let mut bytes = postcard::to_extend(&head, Vec::with_capacity(64 + text.len()))?;
         bytes.extend_from_slice(&text);
-        let said = (Attributed { principal: head.principal, request, proposer }, at);
-        Ok(Self(Arc::new(Inner { bytes: bytes.into(), said: Mutex::new(Some(Box::new(said))) })))
+        let parsed = (Attributed { principal: head.principal, request, proposer }, at);
+        Ok(Self(Arc::new(Inner { bytes: bytes.into(), parsed: Mutex::new(Some(Box::new(parsed))) })))
     }
 
     /// Wraps a command read from the log or received from the leader. It is parsed when it is
     /// applied.
     #[must_use]
-    pub fn of_bytes(bytes: Bytes) -> Self {
-        Self(Arc::new(Inner { bytes, said: Mutex::new(None) }))
+    pub fn from_bytes(bytes: Bytes) -> Self {
+        Self(Arc::new(Inner { bytes, parsed: Mutex::new(None) }))
     }
 
     /// Returns the replicated bytes.
@@ -101,17 +101,17 @@ impl Proposed {
 
     /// Parses a received command, so that one that cannot be applied never enters the log. Keeps
     /// the result for [`Self::read`].
-    pub fn check(&self) -> Result<(), Unreadable> {
-        let said = self.read()?;
-        *self.0.said.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(said));
+    pub fn check(&self) -> Result<(), ParseError> {
+        let parsed = self.read()?;
+        *self.0.parsed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(parsed));
         Ok(())
     }
 
     /// Returns the parsed command. This removes the kept result, so that the entry holds only its
     /// bytes afterwards.
-    pub fn read(&self) -> Result<(Attributed, Timestamp), Unreadable> {
-        if let Some(said) = self.0.said.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            return Ok(*said);
+    pub fn read(&self) -> Result<(Attributed, Timestamp), ParseError> {
+        if let Some(parsed) = self.0.parsed.lock().unwrap_or_else(PoisonError::into_inner).take() {
+            return Ok(*parsed);
         }
         let (head, text) = postcard::take_from_bytes::<Head>(&self.0.bytes)?;
         let Head { principal, proposer, at } = head;
@@ -119,28 +119,28 @@ impl Proposed {
     }
 }
 
-impl fmt::Debug for Proposed {
+impl fmt::Debug for LogCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl fmt::Display for Proposed {
+impl fmt::Display for LogCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "command of {} bytes", self.0.bytes.len())
     }
 }
 
 // openraft requires these traits. On disk and on the network, entries use the encoding in `codec`.
-impl Serialize for Proposed {
+impl Serialize for LogCommand {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0.bytes)
     }
 }
 
-impl<'de> Deserialize<'de> for Proposed {
+impl<'de> Deserialize<'de> for LogCommand {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Vec::<u8>::deserialize(deserializer).map(|bytes| Self::of_bytes(bytes.into()))
+        Vec::<u8>::deserialize(deserializer).map(|bytes| Self::from_bytes(bytes.into()))
     }
 }
 
@@ -153,10 +153,10 @@ mod tests {
     #[test]
     fn a_replica_reads_what_the_proposer_applies() {
         let command = Command::AcquireLease { scopes: vec![Scope::External("a".into(), "b".into())], ttl_ms: 1_000 };
-        let written = Written::new(&Request { request_id: "r".into(), command }).unwrap();
+        let encoded = EncodedRequest::new(&Request { request_id: "r".into(), command }).unwrap();
         let proposer = Proposer { node: 3, term: 70_000 };
-        let proposed = Proposed::new(Principal::Human("kim".into()), written, Some(proposer), Timestamp(-5)).unwrap();
-        let replica = Proposed::of_bytes(proposed.bytes().clone());
+        let proposed = LogCommand::new(Principal::Human("kim".into()), encoded, Some(proposer), Timestamp(-5)).unwrap();
+        let replica = LogCommand::from_bytes(proposed.bytes().clone());
         let applied = proposed.read().unwrap();
         assert_eq!(applied, replica.read().unwrap());
         assert_eq!(applied, proposed.read().unwrap(), "also when it is read again");
@@ -164,11 +164,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_command_is_refused() {
-        assert!(matches!(Proposed::of_bytes(Bytes::new()).read(), Err(Unreadable::Head(_))));
-        let written = Written::new(&Request { request_id: "r".into(), command: Command::Tick }).unwrap();
-        let proposed = Proposed::new(Principal::Node(1), written, None, Timestamp(1)).unwrap();
+    fn rejects_invalid_command() {
+        assert!(matches!(LogCommand::from_bytes(Bytes::new()).read(), Err(ParseError::Head(_))));
+        let encoded = EncodedRequest::new(&Request { request_id: "r".into(), command: Command::Tick }).unwrap();
+        let proposed = LogCommand::new(Principal::Node(1), encoded, None, Timestamp(1)).unwrap();
         let cut = proposed.bytes().slice(..proposed.bytes().len() - 1);
-        assert!(matches!(Proposed::of_bytes(cut).read(), Err(Unreadable::Request(_))));
+        assert!(matches!(LogCommand::from_bytes(cut).read(), Err(ParseError::Request(_))));
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// A fault or event that is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Happening {
+pub enum SimEvent {
     /// A message was dropped because the link was cut in its direction only.
     CutOneWay,
     /// A message was dropped because the link was cut in both directions.
@@ -89,7 +89,7 @@ pub enum Happening {
     ActUndone,
 }
 
-impl Happening {
+impl SimEvent {
     /// Faults of roles, telemetry, models and the cluster. They occur only in
     /// runs of the whole mesh.
     pub const MESH: [Self; 18] = [
@@ -141,11 +141,11 @@ impl Happening {
     ];
 }
 
-/// How often each happening occurred.
-pub type Happened = BTreeMap<Happening, u64>;
+/// How often each event occurred.
+pub type EventCounts = BTreeMap<SimEvent, u64>;
 
-/// Returns the given happenings with a count of 0.
+/// Returns the given events with a count of 0.
 #[must_use]
-pub fn none_of(happenings: impl IntoIterator<Item = Happening>) -> Happened {
-    happenings.into_iter().map(|happening| (happening, 0)).collect()
+pub fn zero_counts(events: impl IntoIterator<Item = SimEvent>) -> EventCounts {
+    events.into_iter().map(|event| (event, 0)).collect()
 }

@@ -6,7 +6,7 @@ use super::view;
 use crate::api::error::Problem;
 use crate::api::{Node, writes};
 use crate::raft::addresses::Address;
-use crate::raft::{Host, LogId, Written};
+use crate::raft::{Host, LogId, EncodedRequest};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::Precondition;
@@ -30,27 +30,27 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 pub async fn change<C: Host>(node: &Node<C>, who: Principal, request: MemberRequest) -> Result<MembersView, Problem> {
     let MemberRequest { request_id, change } = request;
     if !matches!(who, Principal::Human(_)) {
-        return Err(Problem::forbidden(WHAT, format!("{who} may not change the coordinator's nodes: it takes a person")));
+        return Err(Problem::forbidden(WHAT, format!("{who} may not change the coordinator's nodes: this requires a human principal")));
     }
     if let MemberChange::Add { address, .. } = &change {
         address.parse::<Address>().map_err(|why| Problem::bad_request(WHAT, why))?;
     }
     if node.leader().await != Some(node.id) {
-        return Err(Problem::unavailable(WHAT, "this node does not lead: ask another"));
+        return Err(Problem::unavailable(WHAT, "this node is not the leader: try another node"));
     }
-    let _turn = node.changing_members.try_acquire().map_err(|_| Problem::full(WHAT))?;
-    complete_what_was_begun(node).await?;
+    let _permit = node.changing_members.try_acquire().map_err(|_| Problem::full(WHAT))?;
+    finish_joint_consensus(node).await?;
     let since = membership_log_id(node);
     let step = next_step(&view(node), node.id, &change).map_err(|why| Problem::refused(WHAT, why))?;
     let command = Command::ChangeMembers { change };
     let request = Request { request_id, command: command.clone() };
-    let written = Written::new(&request).map_err(|e| Problem::internal(WHAT, e.to_string()))?;
-    match writes::propose(node, who.clone(), written).await? {
+    let encoded = EncodedRequest::new(&request).map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+    match writes::propose(node, who.clone(), encoded).await? {
         Answer::Refused { violations } => {
             let reasons: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
             return Err(Problem::refused(WHAT, reasons.join("; ")));
         }
-        answer => tracing::info!(by = %who, ?command, ?step, ?answer, "the members are to change"),
+        answer => tracing::info!(by = %who, ?command, ?step, ?answer, "changing the group's members"),
     }
     run(node, step, since).await?;
     Ok(view(node))
@@ -62,7 +62,7 @@ fn membership_log_id<C: Host>(node: &Node<C>) -> Option<LogId> {
 
 /// Completes a change whose leader failed halfway. Until then the group needs majorities of both
 /// the old and the new voters.
-async fn complete_what_was_begun<C: Host>(node: &Node<C>) -> Result<(), Problem> {
+async fn finish_joint_consensus<C: Host>(node: &Node<C>) -> Result<(), Problem> {
     let joint = node.raft.server_metrics().borrow_watched().membership_config.get_joint_config().len() > 1;
     if joint { commit(node, ChangeMembers::AddVoterIds(BTreeSet::new()), false, membership_log_id(node)).await } else { Ok(()) }
 }
@@ -75,10 +75,10 @@ async fn run<C: Host>(node: &Node<C>, step: Step, since: Option<LogId>) -> Resul
         }
         Step::Voters(voters) => commit(node, ChangeMembers::ReplaceAllVoters(voters), false, since).await,
         Step::DropLearner(id) => commit(node, ChangeMembers::RemoveNodes(BTreeSet::from([id])), false, since).await,
-        Step::Lead { to, then_go_on } => {
-            hand_over(node, to).await?;
-            if then_go_on {
-                Err(Problem::unavailable(WHAT, format!("node {to} leads now, and goes on with it: ask there")))
+        Step::Lead { to, continue_change } => {
+            transfer_leadership(node, to).await?;
+            if continue_change {
+                Err(Problem::unavailable(WHAT, format!("leadership moved to node {to}: retry there to complete the change")))
             } else {
                 Ok(())
             }
@@ -98,7 +98,7 @@ async fn commit<C: Host>(node: &Node<C>, change: ChangeMembers<u64, BasicNode>, 
         // The next leader may still commit it.
         Ok(Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)))) => Err(Problem::timeout(WHAT)),
         Ok(Err(RaftError::APIError(error))) => {
-            Err(Problem::refused(WHAT, format!("{error}: somebody else changes the members; look at them again")))
+            Err(Problem::refused(WHAT, format!("{error}: another membership change is in progress; check the members before retrying")))
         }
         Ok(Err(error)) => Err(Problem::unavailable(WHAT, error.to_string())),
     }
@@ -106,7 +106,7 @@ async fn commit<C: Host>(node: &Node<C>, change: ChangeMembers<u64, BasicNode>, 
 
 /// Transfers leadership. This node accepts no commands from now on. If the target does not take
 /// over, the others elect a leader within one election timeout.
-async fn hand_over<C: Host>(node: &Node<C>, to: u64) -> Result<(), Problem> {
+async fn transfer_leadership<C: Host>(node: &Node<C>, to: u64) -> Result<(), Problem> {
     node.raft.trigger().transfer_leader(to).await.map_err(|e| Problem::unavailable(WHAT, e.to_string()))?;
     let me = node.id;
     let wait = node.raft.wait(Some(STEP_TIMEOUT));
@@ -115,5 +115,5 @@ async fn hand_over<C: Host>(node: &Node<C>, to: u64) -> Result<(), Problem> {
     if leader == Some(to) {
         return Ok(());
     }
-    Err(Problem::unavailable(WHAT, format!("node {to} was to lead, and {} does: look again", leader.unwrap_or_default())))
+    Err(Problem::unavailable(WHAT, format!("leadership should have moved to node {to}, but node {} was elected: check the members before retrying", leader.unwrap_or_default())))
 }

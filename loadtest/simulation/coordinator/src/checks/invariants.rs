@@ -16,7 +16,7 @@ use picket_state_machine::{Reply, Response, Settings, State};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// State that is needed from before a command is applied.
-pub struct Before {
+pub struct PriorState {
     /// The entry that is to be claimed.
     claimed: Option<LedgerEntry>,
     /// The stop epoch that the command names, if it is a person's consent to an action.
@@ -24,21 +24,21 @@ pub struct Before {
 }
 
 #[derive(Clone, Debug)]
-struct Held {
+struct HeldLease {
     by: String,
     until: Timestamp,
     together: Vec<Scope>,
 }
 
 /// The bookkeeping over the whole log.
-pub struct Promises<'a> {
+pub struct InvariantChecker<'a> {
     settings: &'a Settings,
     /// The last token of each scope.
     tokens: BTreeMap<Scope, FencingToken>,
     /// Tokens of entries that were already checked.
     seen: BTreeMap<(EntryId, Scope), FencingToken>,
     /// Leases held by principals.
-    held: BTreeMap<Scope, Held>,
+    held: BTreeMap<Scope, HeldLease>,
     facts: BTreeMap<ClusterName, ClusterFacts>,
     evidence: BTreeMap<EntryId, Timestamp>,
     approved: BTreeMap<EntryId, (Digest, u64)>,
@@ -81,21 +81,21 @@ fn resolved_at(entry: &LedgerEntry) -> Option<Timestamp> {
 }
 
 /// Returns the stop epoch named by a command that consents to an action.
-fn shown(state: &State, command: &Command) -> Option<u64> {
+fn consent_epoch(state: &State, command: &Command) -> Option<u64> {
     match command {
         Command::Approve { stop_epoch, .. }
         | Command::Resume { stop_epoch }
         | Command::Undo { stop_epoch, .. }
         | Command::Resolve { resolution: Resolution::Undo { stop_epoch }, .. } => Some(*stop_epoch),
         Command::SetPhase { agent, phase, stop_epoch, .. } => {
-            let stands = state.status().phases.get(agent).map_or(Phase::Observe, |p| p.state.phase);
-            (*phase > stands).then_some(*stop_epoch)
+            let current = state.status().phases.get(agent).map_or(Phase::Observe, |p| p.state.phase);
+            (*phase > current).then_some(*stop_epoch)
         }
         _ => None,
     }
 }
 
-impl<'a> Promises<'a> {
+impl<'a> InvariantChecker<'a> {
     pub fn new(settings: &'a Settings) -> Self {
         Self {
             settings,
@@ -118,30 +118,30 @@ impl<'a> Promises<'a> {
     }
 
     /// Records what [`Self::after`] needs from before the command.
-    pub fn before(&self, state: &State, said: &Attributed) -> Before {
-        let claimed = match &said.request.command {
+    pub fn before(&self, state: &State, attributed: &Attributed) -> PriorState {
+        let claimed = match &attributed.request.command {
             Command::Claim { claim } => state.entry(&claim.entry).cloned(),
             _ => None,
         };
-        Before { claimed, consents_under: shown(state, &said.request.command) }
+        PriorState { claimed, consents_under: consent_epoch(state, &attributed.request.command) }
     }
 
     /// Checks the effects of a command and records them. Must not be called for retries.
-    pub fn after(&mut self, index: u64, state: &State, said: &Attributed, before: Before, response: &Response, found: &mut Vec<Finding>) {
+    pub fn after(&mut self, index: u64, state: &State, attributed: &Attributed, before: PriorState, response: &Response, found: &mut Vec<Finding>) {
         let mut broken: Vec<(Invariant, String)> = Vec::new();
-        match (&said.request.command, &response.answer) {
+        match (&attributed.request.command, &response.answer) {
             (Command::AcquireLease { .. } | Command::QueueLease { .. }, Reply::Leased { tokens, expires_at, .. }) => {
-                self.leased(state, said, tokens, *expires_at, &mut broken);
+                self.check_lease(state, attributed, tokens, *expires_at, &mut broken);
             }
             (Command::RenewLease { scope, token, .. }, Reply::Leased { expires_at, .. }) if self.tokens.get(scope) == Some(token) => {
-                for one in self.together(scope) {
+                for one in self.scopes_of_lease(scope) {
                     if let Some(held) = self.held.get_mut(&one) {
                         held.until = held.until.max(*expires_at);
                     }
                 }
             }
             (Command::ReleaseLease { scope, token }, Reply::Done) if self.tokens.get(scope) == Some(token) => {
-                for one in self.together(scope) {
+                for one in self.scopes_of_lease(scope) {
                     self.held.remove(&one);
                 }
             }
@@ -163,7 +163,7 @@ impl<'a> Promises<'a> {
             (Command::Claim { claim }, Reply::Claimed { .. }) => {
                 *self.claims.entry(claim.entry.clone()).or_default() += 1;
                 match before.claimed {
-                    Some(entry) => self.claimed(state, &entry, &claim.digest, &mut broken),
+                    Some(entry) => self.check_claim(state, &entry, &claim.digest, &mut broken),
                     None => broken.push((Invariant::I9, format!("{} was claimed and is not in the ledger", claim.entry))),
                 }
             }
@@ -172,10 +172,10 @@ impl<'a> Promises<'a> {
         if let (Some(shown), Reply::Done) = (before.consents_under, &response.answer)
             && shown != self.stop_epoch
         {
-            let why = format!("{:?} holds under stop epoch {}, its sender was shown {shown}", said.request.command, self.stop_epoch);
+            let why = format!("{:?} was accepted in stop epoch {}, but its sender saw epoch {shown}", attributed.request.command, self.stop_epoch);
             broken.push((Invariant::I7, why));
         }
-        if matches!(said.request.command, Command::Stop { keep_undos: true }) {
+        if matches!(attributed.request.command, Command::Stop { keep_undos: true }) {
             // A STOP that keeps undos moves their permits to the new epoch.
             let epoch = state.status().stop.epoch;
             let kept = response.changed.iter().filter(|id| state.entry(id).is_some_and(is_undo));
@@ -183,14 +183,14 @@ impl<'a> Promises<'a> {
                 self.permitted.entry(id.clone()).and_modify(|permit| permit.0 = epoch);
             }
         }
-        self.preempted(state);
+        self.apply_preemptions(state);
         self.entries_changed(state, response, &mut broken);
         self.reservations_changed(state, response, &mut broken);
         let stop = state.status().stop;
-        if matches!(said.request.command, Command::Stop { .. }) && stop.epoch > self.stop_epoch {
+        if matches!(attributed.request.command, Command::Stop { .. }) && stop.epoch > self.stop_epoch {
             // While STOP is set, another STOP can withdraw the permission for
             // undos, but never grant it.
-            self.undos_kept = matches!(said.request.command, Command::Stop { keep_undos: true }) && (!self.stopped || self.undos_kept);
+            self.undos_kept = matches!(attributed.request.command, Command::Stop { keep_undos: true }) && (!self.stopped || self.undos_kept);
         }
         (self.stop_epoch, self.stopped) = (stop.epoch, stop.set);
         for (invariant, why) in broken {
@@ -200,12 +200,12 @@ impl<'a> Promises<'a> {
 
     /// Returns all scopes of the lease that contains this one. They are
     /// renewed and released together.
-    fn together(&self, scope: &Scope) -> Vec<Scope> {
+    fn scopes_of_lease(&self, scope: &Scope) -> Vec<Scope> {
         self.held.get(scope).map(|held| held.together.clone()).unwrap_or_default()
     }
 
     /// Shortens leases that were given notice.
-    fn preempted(&mut self, state: &State) {
+    fn apply_preemptions(&mut self, state: &State) {
         for (scope, held) in &mut self.held {
             let notice = state.lease(scope).filter(|lease| lease.holder == held.by).and_then(|lease| lease.preempt_at);
             held.until = notice.map_or(held.until, |end| held.until.min(end));
@@ -213,10 +213,10 @@ impl<'a> Promises<'a> {
     }
 
     /// Checks I1 and I2 for leases taken by principals.
-    fn leased(
+    fn check_lease(
         &mut self,
         state: &State,
-        said: &Attributed,
+        attributed: &Attributed,
         tokens: &BTreeMap<Scope, FencingToken>,
         until: Timestamp,
         broken: &mut Vec<(Invariant, String)>,
@@ -225,7 +225,7 @@ impl<'a> Promises<'a> {
         let entries = state.entries(0);
         for (scope, token) in tokens {
             if let Some(held) = self.held.get(scope).filter(|held| held.until > now) {
-                broken.push((Invariant::I1, format!("{scope} goes to {} and is held by {} until {}", said.principal, held.by, held.until)));
+                broken.push((Invariant::I1, format!("{scope} goes to {} and is held by {} until {}", attributed.principal, held.by, held.until)));
             }
             let by_entry = entries.iter().find(|e| {
                 e.tokens.contains_key(scope)
@@ -233,15 +233,15 @@ impl<'a> Promises<'a> {
                         || matches!(e.state, EntryState::Permitted | EntryState::Indeterminate | EntryState::UndoFailed))
             });
             if let Some(entry) = by_entry {
-                broken.push((Invariant::I1, format!("{scope} goes to {} and is held by {} ({:?})", said.principal, entry.id, entry.state)));
+                broken.push((Invariant::I1, format!("{scope} goes to {} and is held by {} ({:?})", attributed.principal, entry.id, entry.state)));
             }
-            self.rises(scope, *token, broken);
+            self.check_token_increases(scope, *token, broken);
             let together = tokens.keys().cloned().collect();
-            self.held.insert(scope.clone(), Held { by: said.principal.to_string(), until, together });
+            self.held.insert(scope.clone(), HeldLease { by: attributed.principal.to_string(), until, together });
         }
     }
 
-    fn rises(&mut self, scope: &Scope, token: FencingToken, broken: &mut Vec<(Invariant, String)>) {
+    fn check_token_increases(&mut self, scope: &Scope, token: FencingToken, broken: &mut Vec<(Invariant, String)>) {
         if let Some(last) = self.tokens.insert(scope.clone(), token).filter(|last| *last >= token) {
             broken.push((Invariant::I2, format!("{scope} got token {token} after {last}")));
         }
@@ -257,7 +257,7 @@ impl<'a> Promises<'a> {
                         broken
                             .push((Invariant::I1, format!("{scope} goes to {} and is held by {} until {}", entry.id, held.by, held.until)));
                     }
-                    self.rises(scope, *token, broken);
+                    self.check_token_increases(scope, *token, broken);
                 }
             }
             if let Some((at, _)) = entry.history.iter().rev().find(|(_, s)| *s == EntryState::Permitted) {
@@ -287,7 +287,7 @@ impl<'a> Promises<'a> {
             if let Some(released) = self.released.get(cluster).filter(|released| anew && echo.is_none_or(|echo| echo <= **released)) {
                 broken.push((
                     Invariant::I4,
-                    format!("{} asks for budget anew on facts of {echo:?}, the last release was at {released}", entry.id),
+                    format!("{} reserves budget again with facts from {echo:?}, but the last release was at {released}", entry.id),
                 ));
             }
             if entry.holds_budget() {
@@ -302,17 +302,17 @@ impl<'a> Promises<'a> {
     }
 
     /// Checks I4, I5, I7, I9 and I11 at the moment of the claim.
-    fn claimed(&self, state: &State, entry: &LedgerEntry, digest: &Digest, broken: &mut Vec<(Invariant, String)>) {
+    fn check_claim(&self, state: &State, entry: &LedgerEntry, digest: &Digest, broken: &mut Vec<(Invariant, String)>) {
         let (now, id) = (state.now(), &entry.id);
         if self.claims.get(id).is_some_and(|n| *n > 1) || entry.state != EntryState::Permitted || entry.digest != *digest {
-            broken.push((Invariant::I9, format!("{id} was {:?} and is claimed for the {:?}. time", entry.state, self.claims.get(id))));
+            broken.push((Invariant::I9, format!("{id} was claimed in state {:?}; number of claims: {:?}", entry.state, self.claims.get(id))));
         }
         match self.permitted.get(id) {
             None => broken.push((Invariant::I9, format!("{id} is claimed without a permit"))),
             Some((epoch, at)) => {
                 let may_go_on = is_undo(entry) && self.undos_kept;
                 if (self.stopped && !may_go_on) || *epoch != self.stop_epoch {
-                    broken.push((Invariant::I9, format!("{id} is claimed under stop epoch {}, its permit is of {epoch}", self.stop_epoch)));
+                    broken.push((Invariant::I9, format!("{id} is claimed in stop epoch {}, but its permit is from epoch {epoch}", self.stop_epoch)));
                 }
                 if now.since_ms(*at) >= self.settings.permit_ttl_ms {
                     broken.push((Invariant::I9, format!("{id} is claimed at {now}, permitted at {at}")));
@@ -331,12 +331,12 @@ impl<'a> Promises<'a> {
         if !(0..=self.settings.limits.evidence_ttl_ms).contains(&evidence_age_ms) {
             broken.push((Invariant::I11, format!("{id} is claimed on evidence that is {evidence_age_ms} ms old")));
         }
-        self.consent(state, entry, broken);
-        self.cooldown(now, entry, broken);
-        self.budget(state, entry, broken);
+        self.check_approval(state, entry, broken);
+        self.check_cooldown(now, entry, broken);
+        self.check_budget(state, entry, broken);
     }
 
-    fn consent(&self, state: &State, entry: &LedgerEntry, broken: &mut Vec<(Invariant, String)>) {
+    fn check_approval(&self, state: &State, entry: &LedgerEntry, broken: &mut Vec<(Invariant, String)>) {
         let phase = state.status().phases.get(&entry.proposal.agent).map_or(Phase::Observe, |p| p.state.phase);
         let severity = state.entry(&entry.id).map_or(entry.severity, |e| e.severity).number();
         let approved = self.approved.get(&entry.id) == Some(&(entry.digest.clone(), self.stop_epoch));
@@ -346,18 +346,18 @@ impl<'a> Promises<'a> {
         }
     }
 
-    fn cooldown(&self, now: Timestamp, entry: &LedgerEntry, broken: &mut Vec<(Invariant, String)>) {
+    fn check_cooldown(&self, now: Timestamp, entry: &LedgerEntry, broken: &mut Vec<(Invariant, String)>) {
         let action = entry.work.action();
         let Some(acts) = self.acts.get(&(action.service.clone(), action.kind())) else { return };
         for (other, resolved) in acts.iter().filter(|(other, _)| **other != entry.id) {
             if resolved.is_none_or(|at| now.since_ms(at) < self.settings.limits.cooldown_ms) {
-                let why = format!("{} is claimed at {now}, {other} did the same there and was resolved at {resolved:?}", entry.id);
+                let why = format!("{} is claimed at {now}, during the cooldown of {other}, which was resolved at {resolved:?}", entry.id);
                 broken.push((Invariant::I5, why));
             }
         }
     }
 
-    fn budget(&self, state: &State, entry: &LedgerEntry, broken: &mut Vec<(Invariant, String)>) {
+    fn check_budget(&self, state: &State, entry: &LedgerEntry, broken: &mut Vec<(Invariant, String)>) {
         let cluster = &entry.work.action().service.cluster;
         let Some(facts) = self.facts.get(cluster) else { return };
         let entries = state.entries(0);

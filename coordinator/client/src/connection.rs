@@ -1,9 +1,9 @@
 //! The connection for commands to one node. It is opened on demand and reopened after a failure.
 
 use bytes::Bytes;
-use picket_coordinator_transport::client::{ALPN, ask};
-use picket_coordinator_transport::connection::{Connection, Lost};
-use picket_coordinator_transport::frame::{FRAME_MAX_BYTES, Frame, Incoming};
+use picket_coordinator_transport::client::{ALPN, call_kind};
+use picket_coordinator_transport::connection::{Connection, CallFailure};
+use picket_coordinator_transport::frame::{FRAME_MAX_BYTES, Frame, FrameReader};
 use rustls::pki_types::ServerName;
 use std::convert::Infallible;
 use std::io;
@@ -26,22 +26,21 @@ pub(crate) enum CallError {
     /// No connection could be opened. Nothing was sent.
     Dial(io::Error),
     /// The connection failed. The command may or may not have been sent.
-    Lost(Lost),
+    Failed(CallFailure),
 }
 
 /// A reconnecting connection to one node.
-pub(crate) struct Line {
+pub(crate) struct NodeConnection {
     /// `host:port`.
     address: String,
     tls: TlsConnector,
     current: Mutex<Option<Arc<Connection>>>,
-    /// Limits the line to one attempt to connect at a time. Other calls wait for it.
+    /// Allows one attempt to connect at a time. Other calls wait for it.
     dialing: tokio::sync::Mutex<()>,
 }
 
-impl Line {
-    /// Creates a line to `address` (`host:port`) without connecting. `tls` must come
-    /// from [`tls_for_lines`].
+impl NodeConnection {
+    /// Connects to `address` (`host:port`) on first use. `tls` must come from [`command_connector`].
     pub(crate) fn new(address: &str, tls: TlsConnector) -> Self {
         Self { address: address.to_owned(), tls, current: Mutex::default(), dialing: tokio::sync::Mutex::default() }
     }
@@ -73,7 +72,7 @@ impl Line {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(|e| invalid(e.to_string()))?;
         let stream = TcpStream::connect(&self.address).await?;
         stream.set_nodelay(true)?;
-        Ok(Connection::start(self.tls.connect(name, stream).await?, Incoming::up_to(FRAME_MAX_BYTES)))
+        Ok(Connection::start(self.tls.connect(name, stream).await?, FrameReader::up_to(FRAME_MAX_BYTES)))
     }
 
     /// Sends a command (the request as JSON) and waits for the answer. If the node stops
@@ -86,10 +85,10 @@ impl Line {
             out.extend_from_slice(text);
             Ok::<_, Infallible>(())
         };
-        let sent = connection.send(ask::SUBMIT, put).map_err(CallError::Lost)?;
+        let sent = connection.send(call_kind::SUBMIT, put).map_err(CallError::Failed)?;
         tokio::select! {
             biased;
-            answer = sent.answer(timeout.saturating_sub(begun.elapsed())) => answer.map_err(CallError::Lost),
+            answer = sent.answer(timeout.saturating_sub(begun.elapsed())) => answer.map_err(CallError::Failed),
             never = ping(&connection) => match never {},
         }
     }
@@ -100,23 +99,23 @@ impl Line {
 async fn ping(connection: &Arc<Connection>) -> Infallible {
     loop {
         tokio::time::sleep(PING_AFTER).await;
-        if let Ok(ping) = connection.send(ask::PING, |_: &mut Vec<u8>| Ok::<_, Infallible>(())) {
+        if let Ok(ping) = connection.send(call_kind::PING, |_: &mut Vec<u8>| Ok::<_, Infallible>(())) {
             // The waiting call sees the closed connection.
             let _ = ping.answer(PING_TIMEOUT).await;
         }
     }
 }
 
-impl Drop for Line {
+impl Drop for NodeConnection {
     fn drop(&mut self) {
         if let Some(connection) = self.current().take() {
-            connection.end("this client has no more to say".to_owned());
+            connection.end("the client closed the connection".to_owned());
         }
     }
 }
 
 /// Returns the same TLS configuration with the ALPN name of this protocol.
-pub(crate) fn tls_for_lines(tls: &rustls::ClientConfig) -> TlsConnector {
+pub(crate) fn command_connector(tls: &rustls::ClientConfig) -> TlsConnector {
     let mut tls = tls.clone();
     tls.alpn_protocols = vec![ALPN.to_vec()];
     TlsConnector::from(Arc::new(tls))

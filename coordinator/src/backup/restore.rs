@@ -5,7 +5,7 @@ use crate::disk::Files;
 use crate::log::LogError;
 use crate::pki::{self, PkiError};
 use crate::raft::addresses::Address;
-use crate::raft::founding;
+use crate::raft::bootstrap;
 use futures::executor::block_on;
 use picket_core::ids::Principal;
 use picket_core::time::Timestamp;
@@ -43,7 +43,7 @@ pub struct NewGroup {
 
 /// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
-pub struct Founded {
+pub struct RestoredGroup {
     /// Id of the first node.
     pub node: u64,
     /// The new restore epoch.
@@ -59,7 +59,7 @@ pub struct Founded {
 
 /// Why the restore failed. Nothing was created, except possibly a new permit-signing key.
 #[derive(Debug, thiserror::Error)]
-pub enum FoundError {
+pub enum RestoreGroupError {
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
@@ -70,15 +70,15 @@ pub enum FoundError {
     Files(#[from] LogError),
     /// The options contradict the backup or existing files.
     #[error("{0}")]
-    Order(String),
+    InvalidOptions(String),
 }
 
 /// Creates the new group's files. The node is then started like any other.
-pub fn found(backup: Backup, group: &NewGroup) -> Result<Founded, FoundError> {
-    let wrong = |why: String| Err(FoundError::Order(why));
+pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, RestoreGroupError> {
+    let wrong = |why: String| Err(RestoreGroupError::InvalidOptions(why));
     let Backup { head, state } = backup;
-    group.address.parse::<Address>().map_err(|why| FoundError::Order(format!("node {}: {why}", group.id)))?;
-    if holds_something(&group.data_dir)? {
+    group.address.parse::<Address>().map_err(|why| RestoreGroupError::InvalidOptions(format!("node {}: {why}", group.id)))?;
+    if has_entries(&group.data_dir)? {
         let dir = group.data_dir.display();
         return wrong(format!("{dir} is not empty: a node's data is never overwritten; name an empty folder, or move it away"));
     }
@@ -87,23 +87,23 @@ pub fn found(backup: Backup, group: &NewGroup) -> Result<Founded, FoundError> {
     let is_same_ca = cluster_id == head.cluster_id;
     if !is_same_ca && group.from_cluster.as_deref() != Some(&head.cluster_id) {
         return wrong(format!(
-            "the backup is of cluster {}, and the CA in {} makes this cluster {cluster_id}: if you mean to restore it here, name the backup's cluster",
+            "the backup belongs to cluster {}, but the CA in {} belongs to cluster {cluster_id}: to restore it here anyway, name the backup's cluster",
             head.cluster_id,
             group.pki_dir.display()
         ));
     }
     let state = snapshot::read(&state).map_err(|e| {
-        let why = format!("its state cannot be used ({e}): use the picket that wrote it");
-        BackupError::Foreign { path: PathBuf::from("the backup"), why }
+        let why = format!("its state cannot be used ({e}): use the release of picket that wrote it");
+        BackupError::Unsupported { path: PathBuf::from("the backup"), why }
     })?;
     if state.settings().demonstration != pki::is_demonstration(&ca)? {
-        return wrong("one of backup and CA is for demonstrations and the other is not: they do not go together".to_owned());
+        return wrong("the backup and the CA do not match: only one of them is for demonstrations".to_owned());
     }
     let lost_nodes = state.ever_members();
     if is_same_ca && lost_nodes.contains(&group.id) {
         let highest = lost_nodes.last().copied().unwrap_or_default();
         return wrong(format!(
-            "node {} was of the lost group and may come back with its old log: take an id that was never used (above {highest}; `picket pki issue`), or make a new CA",
+            "node {} was a member of the lost group and may return with its old log: choose an id that was never used (above {highest}; `picket pki issue`), or create a new CA",
             group.id
         ));
     }
@@ -117,7 +117,7 @@ pub fn found(backup: Backup, group: &NewGroup) -> Result<Founded, FoundError> {
         pki::replace_signing_key(&group.pki_dir, &format!("of-epoch-{}", head.restore_epoch))?;
     }
     write(group, &state)?;
-    Ok(Founded { node: group.id, restore_epoch, backup_revision: head.revision, lost_nodes, is_permit_key_new })
+    Ok(RestoredGroup { node: group.id, restore_epoch, backup_revision: head.revision, lost_nodes, is_permit_key_new })
 }
 
 fn read_ca(group: &NewGroup) -> Result<String, PkiError> {
@@ -125,7 +125,7 @@ fn read_ca(group: &NewGroup) -> Result<String, PkiError> {
     picket_token_file::read_text(&path).map_err(|error| PkiError::Io { path, error })
 }
 
-fn holds_something(dir: &std::path::Path) -> Result<bool, LogError> {
+fn has_entries(dir: &std::path::Path) -> Result<bool, LogError> {
     match fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_some()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
@@ -137,17 +137,17 @@ fn holds_something(dir: &std::path::Path) -> Result<bool, LogError> {
 /// files.
 fn write(group: &NewGroup, state: &State) -> Result<(), LogError> {
     let dir = &group.data_dir;
-    let mut aside = dir.as_os_str().to_owned();
-    aside.push(".restoring");
-    let aside = PathBuf::from(aside);
-    let failed = |error| LogError::Io { path: aside.clone(), error };
-    match fs::remove_dir_all(&aside) {
+    let mut temporary = dir.as_os_str().to_owned();
+    temporary.push(".restoring");
+    let temporary = PathBuf::from(temporary);
+    let failed = |error| LogError::Io { path: temporary.clone(), error };
+    match fs::remove_dir_all(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
         _ => {}
     }
-    fs::create_dir_all(&aside).map_err(failed)?;
-    block_on(founding::write(&Files, &aside, &group.settings, state, group.id, &group.address))?;
-    fs::rename(&aside, dir).map_err(LogError::io(dir))?;
+    fs::create_dir_all(&temporary).map_err(failed)?;
+    block_on(bootstrap::write(&Files, &temporary, &group.settings, state, group.id, &group.address))?;
+    fs::rename(&temporary, dir).map_err(LogError::io(dir))?;
     let parent = dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or_else(|| std::path::Path::new("."));
     block_on(crate::log::durable::sync_dir(&Files, parent))
 }

@@ -15,12 +15,12 @@ const RULES: [rule::Fault; 3] = [rule::Fault::ConsentWithoutStopEpoch, rule::Fau
 
 /// The crate that contains the fault.
 #[derive(Clone, Copy)]
-enum Planted {
+enum PlantedFault {
     Node(node::Fault),
     Rule(rule::Fault),
 }
 
-impl fmt::Display for Planted {
+impl fmt::Display for PlantedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node(fault) => write!(f, "{fault:?}"),
@@ -29,7 +29,7 @@ impl fmt::Display for Planted {
     }
 }
 
-impl Planted {
+impl PlantedFault {
     fn all() -> Vec<Self> {
         node::Fault::ALL.into_iter().map(Self::Node).chain(RULES.into_iter().map(Self::Rule)).collect()
     }
@@ -43,7 +43,7 @@ impl Planted {
 }
 
 /// Returns the first seed that finds the fault, with its finding.
-fn hunt(planted: Planted) -> Option<(u64, String)> {
+fn find_seed(planted: PlantedFault) -> Option<(u64, String)> {
     (1..=SEEDS_MAX).find_map(|seed| {
         // Plant it again for each run, which also resets the fault's state.
         planted.plant();
@@ -57,13 +57,13 @@ fn hunt(planted: Planted) -> Option<(u64, String)> {
 
 #[test]
 fn every_planted_fault_is_found() {
-    let all = Planted::all();
+    let all = PlantedFault::all();
     let mut missed = Vec::new();
     // Faults are planted per thread, so several can be tested at once.
     std::thread::scope(|scope| {
-        let hunts: Vec<_> = all.iter().map(|planted| (planted, scope.spawn(|| hunt(*planted)))).collect();
-        for (planted, hunting) in hunts {
-            match hunting.join().unwrap() {
+        let searches: Vec<_> = all.iter().map(|planted| (planted, scope.spawn(|| find_seed(*planted)))).collect();
+        for (planted, search) in searches {
+            match search.join().unwrap() {
                 Some((seeds, what)) => println!("{planted}: found within {seeds} seeds: {what}"),
                 None => missed.push(planted.to_string()),
             }
@@ -73,7 +73,7 @@ fn every_planted_fault_is_found() {
 }
 
 #[test]
-fn nothing_is_found_where_nothing_is_planted() {
+fn passes_without_planted_faults() {
     for seed in 1..=10 {
         let outcome = run_seed(seed, &Options::for_seed(seed), false);
         assert_eq!(outcome.findings, vec![], "seed {seed}");
