@@ -1,5 +1,5 @@
-// Rules for the FinOps agent, to start from. They can only take away: whatever stands here, picket's own limits hold.
-// Put them in force with `picket policy rules finops policies/finops.cedar`.
+// Example rules for the FinOps agent. Rules can only forbid actions; Picket's own limits always apply.
+// Apply them with `picket policy rules finops policies/finops.cedar`.
 
 @id("finops-may-act")
 permit (principal == Picket::Agent::"finops", action, resource);

@@ -1,5 +1,5 @@
-// Rules for the SecOps agent, to start from. They can only take away: whatever stands here, picket's own limits hold.
-// Put them in force with `picket policy rules secops policies/secops.cedar`.
+// Example rules for the SecOps agent. Rules can only forbid actions; Picket's own limits always apply.
+// Apply them with `picket policy rules secops policies/secops.cedar`.
 
 @id("secops-may-act")
 permit (principal == Picket::Agent::"secops", action, resource);

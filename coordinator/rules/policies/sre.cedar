@@ -1,5 +1,5 @@
-// Rules for the SRE agent, to start from. They can only take away: whatever stands here, picket's own limits hold.
-// Put them in force with `picket policy rules sre policies/sre.cedar`; try a change with `picket policy replay` first.
+// Example rules for the SRE agent. Rules can only forbid actions; Picket's own limits always apply.
+// Apply them with `picket policy rules sre policies/sre.cedar`; try a change with `picket policy replay` first.
 
 @id("sre-may-act")
 permit (principal == Picket::Agent::"sre", action, resource);

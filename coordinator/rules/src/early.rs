@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// What the agent knows about the rules in force.
 #[derive(Default)]
-struct Known {
+struct CachedRules {
     version: Option<u64>,
     phase: Phase,
     rules: Option<Arc<RuleSet>>,
@@ -26,24 +26,24 @@ struct Known {
 #[derive(Clone)]
 pub struct EarlyRules<P> {
     limits: P,
-    known: Arc<Mutex<Known>>,
+    cached: Arc<Mutex<CachedRules>>,
 }
 
 impl<P> EarlyRules<P> {
-    /// Starts without rules. Until [`Self::learn`] is called, only the hard
+    /// Starts without rules. Until [`Self::update`] is called, only the hard
     /// limits are checked here.
     pub fn new(limits: P) -> Self {
-        Self { limits, known: Arc::default() }
+        Self { limits, cached: Arc::default() }
     }
 
     /// Stores the rules of the policy in force and the agent's phase. If the rules cannot be
     /// parsed, only the coordinator checks them.
-    pub fn learn(&self, agent: AgentKind, policy: &Policy, phase: Phase) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.version != Some(policy.version) {
-            known.rules = policy.rules.get(&agent).and_then(|text| RuleSet::read(text, policy.version).ok()).map(Arc::new);
+    pub fn update(&self, agent: AgentKind, policy: &Policy, phase: Phase) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if cached.version != Some(policy.version) {
+            cached.rules = policy.rules.get(&agent).and_then(|text| RuleSet::read(text, policy.version).ok()).map(Arc::new);
         }
-        (known.version, known.phase) = (Some(policy.version), phase);
+        (cached.version, cached.phase) = (Some(policy.version), phase);
     }
 }
 
@@ -51,8 +51,8 @@ impl<P: SafetyPolicyEngine> SafetyPolicyEngine for EarlyRules<P> {
     fn check(&self, proposal: &Proposal, facts: &ClusterFacts, now: Timestamp) -> Vec<Violation> {
         let broken = self.limits.check(proposal, facts, now);
         let (rules, phase) = {
-            let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-            (known.rules.clone(), known.phase)
+            let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+            (cached.rules.clone(), cached.phase)
         };
         let Some(rules) = rules.filter(|_| broken.is_empty()) else { return broken };
         let service = facts.services.get(&proposal.action.service);

@@ -22,7 +22,7 @@ fn long(number: impl Into<i64>) -> RestrictedExpression {
 ///
 /// # Errors
 /// Returns an error if the question does not fit the schema.
-pub(crate) fn of(question: &RuleQuestion, schema: &Schema) -> Result<(Request, Entities), String> {
+pub(crate) fn to_request(question: &RuleQuestion, schema: &Schema) -> Result<(Request, Entities), String> {
     let q = question;
     let principal = uid("Agent", q.agent.as_str())?;
     let action = uid("Action", q.kind.as_str())?;

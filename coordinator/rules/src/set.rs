@@ -20,7 +20,7 @@ pub enum RuleError {
     #[error("the rules do not fit picket's schema: {0}")]
     Unfit(String),
     /// A rule is a template. Templates are rejected because nothing here fills in their slots.
-    #[error("rule {0} is a template; write it out")]
+    #[error("rule {0} is a template; replace its slots with values")]
     Template(String),
     /// Picket's own schema is broken.
     #[error("picket's own schema cannot be read: {0}")]
@@ -65,7 +65,7 @@ impl RuleSet {
     #[must_use]
     pub fn ask(&self, question: &RuleQuestion) -> RuleAnswer {
         let no = |why: String| RuleAnswer { policy_version: self.version, allowed: false, by: Vec::new(), errors: vec![why] };
-        let (request, entities) = match question::of(question, &self.schema) {
+        let (request, entities) = match question::to_request(question, &self.schema) {
             Ok(asked) => asked,
             Err(why) => return no(why),
         };

@@ -50,7 +50,7 @@ fn forbidden_when(condition: &str, question: &RuleQuestion) -> bool {
 }
 
 #[test]
-fn rules_see_what_the_schema_says_they_see() {
+fn rules_can_read_schema_attributes() {
     let q = question();
     for (condition, holds) in [
         ("resource.tier == 1", true),
@@ -78,7 +78,7 @@ fn rules_see_what_the_schema_says_they_see() {
 }
 
 #[test]
-fn nothing_is_allowed_that_no_rule_permits_and_an_error_is_a_no() {
+fn denies_by_default_and_on_error() {
     let answer = rules("").ask(&question());
     assert!(!answer.allowed && answer.why().contains("none of the user's rules permits it"), "{answer:?}");
     assert_eq!(answer.violation().unwrap().rule, LimitRule::UserPolicy);
@@ -91,14 +91,14 @@ fn nothing_is_allowed_that_no_rule_permits_and_an_error_is_a_no() {
 }
 
 #[test]
-fn confidence_that_is_no_number_is_none() {
+fn invalid_confidence_counts_as_zero() {
     for confidence in [f64::NAN, f64::INFINITY, -1.0] {
         assert!(forbidden_when("context.confidence == 0", &RuleQuestion { confidence, ..question() }), "{confidence}");
     }
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_named() {
+fn rejects_invalid_rules() {
     let wrong = |text: &str| RuleSet::read(text, 1).unwrap_err();
     assert!(matches!(wrong("permit (principal, action, resource"), RuleError::Unreadable(_)));
     let misspelt = wrong("permit (principal, action, resource) when { resource.teir == 1 };");
@@ -111,7 +111,7 @@ fn what_does_not_fit_is_refused_and_named() {
 }
 
 #[test]
-fn the_rules_that_ship_say_what_their_comments_say() {
+fn shipped_rules_forbid_expected_actions() {
     for agent in AgentKind::ALL {
         assert!(rules(shipped(agent)).ask(&RuleQuestion { agent, tier: 2, dependants: 1, ..question() }).allowed, "{agent}");
     }
@@ -144,7 +144,7 @@ impl SafetyPolicyEngine for NoLimits {
 }
 
 #[test]
-fn an_agent_hears_early_what_the_rules_will_say() {
+fn early_check_uses_current_rules() {
     let early = EarlyRules::new(NoLimits);
     let service = ServiceId::new("east", "shop", "cart");
     let proposal = Proposal {
@@ -167,8 +167,8 @@ fn an_agent_hears_early_what_the_rules_will_say() {
             .into(),
         ..ClusterFacts::default()
     };
-    let says = |foreign| early.check(&proposal, &facts(foreign), Timestamp(0)).into_iter().map(|v| v.rule).collect::<Vec<_>>();
-    assert_eq!(says(true), [], "it has heard of no rules yet");
+    let violations = |foreign| early.check(&proposal, &facts(foreign), Timestamp(0)).into_iter().map(|v| v.rule).collect::<Vec<_>>();
+    assert_eq!(violations(true), [], "no rules are loaded yet");
     let policy = |version, rules: &str| Policy {
         version,
         limits: LimitRules::default(),
@@ -178,8 +178,8 @@ fn an_agent_hears_early_what_the_rules_will_say() {
         freezes: vec![],
         rules: [(AgentKind::Sre, rules.to_owned())].into(),
     };
-    early.learn(AgentKind::Sre, &policy(1, shipped(AgentKind::Sre)), Phase::Assist);
-    assert_eq!((says(true), says(false)), (vec![LimitRule::UserPolicy], vec![]));
-    early.learn(AgentKind::Sre, &policy(2, PERMIT), Phase::Assist);
-    assert_eq!(says(true), []);
+    early.update(AgentKind::Sre, &policy(1, shipped(AgentKind::Sre)), Phase::Assist);
+    assert_eq!((violations(true), violations(false)), (vec![LimitRule::UserPolicy], vec![]));
+    early.update(AgentKind::Sre, &policy(2, PERMIT), Phase::Assist);
+    assert_eq!(violations(true), []);
 }

@@ -6,27 +6,27 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::fmt;
 
-/// The kind of an act: what cooldowns, caps and rules speak of.
+/// The kind of an action. Cooldowns, caps and rules refer to it.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RemediationKind {
     /// Replaces every pod, a few at a time.
     RolloutRestart,
-    /// Back to the revision before.
+    /// Returns to the previous revision.
     Rollback,
-    /// Another number of replicas.
+    /// Changes the number of replicas.
     Scale,
-    /// A higher memory limit.
+    /// Raises the memory limit.
     SetMemoryLimit,
-    /// Other requests and limits (rightsizing).
+    /// Changes requests and limits (rightsizing).
     SetResources,
-    /// A larger volume claim.
+    /// Enlarges a volume claim.
     ExpandVolume,
-    /// A new certificate.
+    /// Requests a new certificate.
     RenewCertificate,
-    /// Cuts a workload off by NetworkPolicy.
+    /// Isolates a workload with a NetworkPolicy.
     Quarantine,
-    /// Other bounds for an autoscaler.
+    /// Changes the replica range of an autoscaler.
     SetReplicaBounds,
 }
 
@@ -89,34 +89,30 @@ impl fmt::Display for RemediationKind {
     }
 }
 
-/// An act with its parameters. Targets are absolute (`replicas: 5`, never `+2`), so that a repeat changes nothing.
+/// A remediation with its parameters. Values are absolute (`replicas: 5`, never `+2`), so it is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Remediation {
     /// Replaces every pod, a few at a time.
     RolloutRestart,
-    /// Writes the pod template of that revision again.
+    /// Restores the pod template of an earlier revision.
     Rollback {
         /// The `deployment.kubernetes.io/revision` to go back to.
         to_revision: i64,
     },
     /// Sets the number of replicas.
     Scale {
-        /// The target.
         replicas: u32,
-        /// How many there were when this was proposed (for its cost).
+        /// Number of replicas at the time of the proposal.
         from: u32,
     },
     /// Sets a container's memory limit.
     SetMemoryLimit {
-        /// The container.
         container: String,
-        /// The limit.
         limit_bytes: u64,
     },
     /// Sets a container's requests (and memory limit).
     SetResources {
-        /// The container.
         container: String,
         /// CPU request, in thousandths of a core.
         cpu_request_millicores: u64,
@@ -127,25 +123,23 @@ pub enum Remediation {
     ExpandVolume {
         /// The PersistentVolumeClaim.
         claim: String,
-        /// The size.
         size_bytes: u64,
     },
     /// Asks for a new certificate (cert-manager's annotation on the secret).
     RenewCertificate {
-        /// The secret that holds it.
+        /// The Secret that contains the certificate.
         secret: String,
     },
-    /// Denies all traffic of the workload's pods but DNS.
+    /// Denies all traffic of the workload's pods except DNS.
     Quarantine,
-    /// Sets between how many replicas the workload's autoscaler may choose.
+    /// Sets the minimum and maximum replicas of the workload's autoscaler.
     SetReplicaBounds {
         /// The HorizontalPodAutoscaler.
         autoscaler: String,
-        /// The fewest, at least 1.
+        /// At least 1.
         min: u32,
-        /// The most.
         max: u32,
-        /// The most when this was proposed (for its cost).
+        /// The maximum at the time of the proposal.
         from_max: u32,
     },
 }
@@ -186,12 +180,11 @@ impl fmt::Display for Digest {
     }
 }
 
-/// One act on one service: what is proposed, approved, permitted, claimed and done, told apart by its digest.
+/// One remediation on one service. Its digest identifies it from proposal to execution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Action {
     /// The service that it changes. Its workload is the Deployment of the same name.
     pub service: ServiceId,
-    /// What is done.
     pub remediation: Remediation,
 }
 

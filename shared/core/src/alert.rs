@@ -1,4 +1,4 @@
-//! Alerts of the user's own rules: how log records carry them, and how grave they are.
+//! Alerts from the user's alerting rules: their log record attributes and severity levels.
 
 use crate::severity::Severity;
 
@@ -6,36 +6,34 @@ use crate::severity::Severity;
 pub const STATUS: &str = "alert.status";
 /// The value of [`STATUS`] for an alert that is over.
 pub const RESOLVED: &str = "resolved";
-/// What tells one alert from all others, however often it is sent.
+/// Identifies an alert across repeated notifications.
 pub const FINGERPRINT: &str = "alert.fingerprint";
-/// Since when it fires, in milliseconds of event time, when its sender says it.
+/// Start of the alert in milliseconds of event time, if the sender provides it.
 pub const STARTS_AT: &str = "alert.starts_at";
-/// Until when it fired, in milliseconds of event time.
+/// End of the alert in milliseconds of event time.
 pub const ENDS_AT: &str = "alert.ends_at";
 /// The expression of the rule that fires.
 pub const EXPRESSION: &str = "alert.expression";
-/// What the names of its labels are preceded by.
+/// Prefix of the attributes that contain the alert's labels.
 pub const LABEL: &str = "alert.label.";
-/// What the names of its annotations are preceded by.
+/// Prefix of the attributes that contain the alert's annotations.
 pub const ANNOTATION: &str = "alert.annotation.";
 
-/// How grave an alert or a security event is, in its sender's own judgement.
+/// The severity that the sender assigned to an alert or a security event.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// Worth knowing.
     Info,
-    /// To be seen to by day.
+    /// Can wait until working hours.
     Warning,
-    /// Something fails.
     Error,
-    /// A person is to be woken.
+    /// Pages the on-call engineer.
     Critical,
 }
 
 impl Level {
-    /// Reads the words that rules, Grafana and Falco use; `None` for any other.
+    /// Parses the severity names of alerting rules, Grafana and Falco. Returns `None` for an unknown name.
     #[must_use]
-    pub fn of_word(word: &str) -> Option<Self> {
+    pub fn from_name(word: &str) -> Option<Self> {
         const WORDS: [(Level, &[&str]); 4] = [
             (
                 Level::Critical,
@@ -69,7 +67,7 @@ impl Level {
         WORDS.into_iter().find(|(_, words)| words.iter().any(|known| word.eq_ignore_ascii_case(known))).map(|(level, _)| level)
     }
 
-    /// As OpenTelemetry's severity number.
+    /// Returns the OpenTelemetry severity number.
     #[must_use]
     pub const fn severity_number(self) -> u8 {
         match self {
@@ -80,7 +78,7 @@ impl Level {
         }
     }
 
-    /// From OpenTelemetry's severity number.
+    /// Converts an OpenTelemetry severity number.
     #[must_use]
     pub const fn of_severity_number(number: u8) -> Self {
         match number {
@@ -91,7 +89,7 @@ impl Level {
         }
     }
 
-    /// As the score of an anomaly. Diagnosis acts on a security finding by itself from 5 on, so a warning has less.
+    /// Returns the anomaly score. A warning scores below 5, because a security finding of 5 or more is enough for a diagnosis.
     #[must_use]
     pub const fn score(self) -> f64 {
         match self {
@@ -102,13 +100,13 @@ impl Level {
         }
     }
 
-    /// From the score of an anomaly.
+    /// Converts an anomaly score.
     #[must_use]
     pub fn of_score(score: f64) -> Self {
         [Self::Critical, Self::Error, Self::Warning].into_iter().find(|level| score >= level.score()).unwrap_or(Self::Info)
     }
 
-    /// How bad an incident is at least that has such an alert. `Sev-1` takes a measured outage.
+    /// Returns the minimum severity of an incident with such an alert. `Sev-1` requires a measured outage.
     #[must_use]
     pub const fn severity(self) -> Severity {
         match self {
@@ -124,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn senders_words_are_read_in_any_case() {
+    fn parses_level_names_ignoring_case() {
         for (word, level) in [
             ("critical", Some(Level::Critical)),
             ("Page", Some(Level::Critical)),
@@ -136,12 +134,12 @@ mod tests {
             ("purple", None),
             ("", None),
         ] {
-            assert_eq!(Level::of_word(word), level, "{word}");
+            assert_eq!(Level::from_name(word), level, "{word}");
         }
     }
 
     #[test]
-    fn a_level_survives_the_bus_and_an_anomaly() {
+    fn level_round_trips_through_severity_number_and_score() {
         for level in [Level::Info, Level::Warning, Level::Error, Level::Critical] {
             assert_eq!(Level::of_severity_number(level.severity_number()), level);
             assert_eq!(Level::of_score(level.score()), level);

@@ -1,4 +1,4 @@
-//! What detection hands to correlation.
+//! Anomalies: the output of detection and the input of correlation.
 
 use crate::alert::Level;
 use crate::ids::ServiceId;
@@ -6,7 +6,7 @@ use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a deviation means to an operator: the closed vocabulary that causes are explained by.
+/// The meaning of an anomaly. Diagnosis infers causes from this fixed set of symptoms.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Symptom {
@@ -40,41 +40,38 @@ pub enum Symptom {
     FailedScheduling,
     /// A volume will be full soon, or is.
     DiskFilling,
-    /// A certificate ends soon.
+    /// A certificate expires soon.
     CertificateExpiring,
-    /// A connection pool is used up.
+    /// A connection pool is exhausted.
     ConnectionsSaturated,
     /// More error log records than usual.
     ErrorLogsHigh,
-    /// Requests far above use, over a long window.
+    /// Resource requests far exceed usage over a long window.
     OverRequested,
-    /// No requests over a long window, or not yet long enough ([`Anomaly::is_established`]).
+    /// The service receives no requests. [`Anomaly::is_established`] checks whether this has lasted long enough.
     Idle,
     /// A security sensor fired.
     SecurityFinding,
-    /// The service's features are jointly unusual, none of them by itself (Isolation Forest).
+    /// The combination of the service's metrics is unusual, although each is normal (Isolation Forest).
     JointlyUnusual,
-    /// A gauge of its own, of which picket knows no meaning, is where it never was.
+    /// A custom gauge whose meaning is unknown has left its previous range.
     MetricUnusual,
-    /// An alert of the user's own rules fires, and picket knows no other meaning of it.
+    /// One of the user's alerts fires and maps to no other symptom.
     AlertFiring,
     /// A node is not ready, or cannot be reached.
     NodeUnavailable,
-    /// The heartbeat that showed that alerts arrive stays away.
+    /// The heartbeat alert has stopped, so other alerts may be lost too.
     AlertsSilent,
 }
 
-/// Which way a value left its baseline.
+/// The direction in which a value left its baseline.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Direction {
-    /// Above.
     Up,
-    /// Below.
     Down,
 }
 
-/// Who saw it.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DetectorKind {
@@ -84,33 +81,29 @@ pub enum DetectorKind {
     IsolationForest,
     /// A signal that needs no statistics (OOMKilled, certificate not-after).
     Direct,
-    /// A forecast to a bound (a volume to full).
+    /// A forecast that a limit will be reached, such as a volume filling up.
     Forecast,
-    /// A rule of the user's own, told by Alertmanager or Grafana. It holds until it is resolved, however long ago it was told.
+    /// An alert from Alertmanager or Grafana. It stays active until it is resolved, regardless of its age.
     Alert,
 }
 
 /// One deviation of one entity.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Anomaly {
-    /// The service it shows on.
     pub service: ServiceId,
-    /// The pod, when it is one pod's.
+    /// Set if the anomaly concerns a single pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
-    /// What it means.
     pub symptom: Symptom,
-    /// Who saw it.
     pub detector: DetectorKind,
-    /// The series, as a person would name it: metric name and what sets it apart.
+    /// Display name of the series: the metric name and its distinguishing attributes.
     pub series: String,
     /// How far from the baseline, in standard deviations (direct signals: 10; alerts and security findings: [`Level::score`]).
     pub score: f64,
-    /// Which way.
     pub direction: Direction,
     /// The value seen, in the series' unit.
     pub value: f64,
-    /// What was usual.
+    /// The baseline value.
     pub expected: f64,
     /// First point that deviated.
     pub onset: Timestamp,
@@ -119,23 +112,22 @@ pub struct Anomaly {
     /// For symptoms on a dependency: the callee. For alerts of a workload that a node took down: the node. For a volume or certificate: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<ServiceId>,
-    /// The object that the symptom names beside the service: a claim, a certificate's secret, a security rule, an alert.
+    /// The related object, if any: a volume claim, a certificate's Secret, a security rule or an alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
 }
 
 impl Anomaly {
-    /// How grave the user's own rule calls it; `None` when no rule told of it.
+    /// Returns the alert's level, or `None` if the anomaly does not come from an alert.
     #[must_use]
     pub fn alert_level(&self) -> Option<Level> {
         (self.detector == DetectorKind::Alert).then(|| Level::of_score(self.score))
     }
 
-    /// False for a service without requests that was not watched for long enough to call it idle: something to show, and nothing to act on.
-    /// `value` and `expected` are then the days that it was watched for and must be.
+    /// Returns false for an idle service that has not been observed for long enough. Such an anomaly is displayed but causes no action. `value` is then the number of days observed, and `expected` the number required.
     #[must_use]
     pub fn is_established(&self) -> bool {
-        // What is no number is not long enough either.
+        // The comparison is false for NaN.
         self.symptom != Symptom::Idle || self.value >= self.expected
     }
 }

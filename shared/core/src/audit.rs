@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_verifies_and_every_kind_of_tampering_is_named() {
+    fn verify_detects_each_kind_of_tampering() {
         let good = chain(4);
         assert_eq!(verify(&good).unwrap().0, 4);
         let mut changed = good.clone();

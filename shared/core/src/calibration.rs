@@ -8,14 +8,14 @@ pub const BINS: usize = 10;
 
 /// A stated confidence, and whether the statement was right.
 #[derive(Copy, Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Judged {
+pub struct JudgedConfidence {
     /// As stated, 0..1.
     pub confidence: f64,
     /// The judgement of a person, or the ground truth.
     pub right: bool,
 }
 
-impl Judged {
+impl JudgedConfidence {
     /// Returns the confidence, limited to 0..1. NaN counts as 0.
     #[must_use]
     pub const fn stated(&self) -> f64 {
@@ -36,18 +36,17 @@ const CLASSES: [f64; 18] = [0.0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.75, 0.8, 0
 /// like today.
 const CLASS_MAX: u32 = 200;
 
-/// What became of confidences that were stated, counted by classes: all that a calibration needs of any number of judged incidents, in
-/// bounded room, and the same on every replica.
+/// A histogram of stated confidences and their outcomes, used for calibration. Its size is bounded, and it is identical on every replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Reliability {
-    /// Of each class, how often it was stated and how often it was right. Empty: nothing was judged.
+    /// The (total, correct) counts of each class. Empty until the first judgement.
     classes: Vec<(u32, u32)>,
 }
 
 impl Reliability {
     /// Counts a judged confidence. NaN counts as 0.
     pub fn count(&mut self, stated: f64, right: bool) {
-        let stated = Judged { confidence: stated, right }.stated();
+        let stated = JudgedConfidence { confidence: stated, right }.stated();
         let class = CLASSES.partition_point(|low| *low <= stated).saturating_sub(1);
         self.classes.resize(CLASSES.len(), (0, 0));
         let (all, good) = &mut self.classes[class];
@@ -59,12 +58,12 @@ impl Reliability {
 
     /// Returns the judged confidences, each with the middle of its class as its value.
     #[must_use]
-    pub fn judged(&self) -> Vec<Judged> {
+    pub fn judged(&self) -> Vec<JudgedConfidence> {
         let ends = CLASSES.iter().skip(1).chain(&[1.0]);
         let middles = CLASSES.iter().zip(ends).map(|(low, high)| f64::midpoint(*low, *high));
         let of_class = |(confidence, (all, good)): (f64, &(u32, u32))| {
             let (all, good) = ((*all).min(CLASS_MAX), (*good).min(CLASS_MAX));
-            (0..all).map(move |n| Judged { confidence, right: n < good })
+            (0..all).map(move |n| JudgedConfidence { confidence, right: n < good })
         };
         middles.zip(&self.classes).flat_map(of_class).collect()
     }
@@ -75,7 +74,7 @@ impl Reliability {
 /// statements in each (Guo, Pleiss, Sun, Weinberger, "On calibration of modern neural networks",
 /// ICML 2017, eq. 3). `None` without data.
 #[must_use]
-pub fn expected_calibration_error(judged: &[Judged]) -> Option<f64> {
+pub fn expected_calibration_error(judged: &[JudgedConfidence]) -> Option<f64> {
     // For each bin, the sum of the stated confidences minus the number of right statements. Divided
     // by the number of all statements, it is the bin's weight times its distance.
     let mut excess = [0.0_f64; BINS];
@@ -90,7 +89,7 @@ pub fn expected_calibration_error(judged: &[Judged]) -> Option<f64> {
 /// truth (Brier, "Verification of forecasts expressed in terms of probability", Monthly Weather
 /// Review 78, 1950; the form for two outcomes). `None` without data.
 #[must_use]
-pub fn brier_score(judged: &[Judged]) -> Option<f64> {
+pub fn brier_score(judged: &[JudgedConfidence]) -> Option<f64> {
     let squares: f64 = judged.iter().map(|one| (one.stated() - one.truth()).powi(2)).sum();
     (!judged.is_empty()).then(|| squares / judged.len() as f64)
 }
@@ -100,12 +99,12 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn judged(points: &[(f64, bool)]) -> Vec<Judged> {
-        points.iter().map(|(confidence, right)| Judged { confidence: *confidence, right: *right }).collect()
+    fn judged(points: &[(f64, bool)]) -> Vec<JudgedConfidence> {
+        points.iter().map(|(confidence, right)| JudgedConfidence { confidence: *confidence, right: *right }).collect()
     }
 
     #[test]
-    fn both_measures_by_hand() {
+    fn measures_match_worked_example() {
         // Bins: 0.95 (right) alone; 0.85 (wrong) alone; 0.31 (right) and 0.39 (wrong) together.
         let points = judged(&[(0.95, true), (0.85, false), (0.31, true), (0.39, false)]);
         let ece = (0.05 + 0.85 + (0.70_f64 - 1.0).abs()) / 4.0;
@@ -116,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reliability_counts_by_class_and_forgets_half_when_a_class_is_full() {
+    fn reliability_halves_a_full_class() {
         let mut reliability = Reliability::default();
         assert!(reliability.judged().is_empty());
         for n in 0..10 {
@@ -128,7 +127,7 @@ mod tests {
         assert_eq!(judged.len(), 12);
         let high: Vec<_> = judged.iter().filter(|j| (0.965..0.98).contains(&j.confidence)).collect();
         assert_eq!((high.len(), high.iter().filter(|j| j.right).count()), (10, 8));
-        assert!(judged.contains(&Judged { confidence: 0.05, right: false }) && judged.contains(&Judged { confidence: 0.995, right: true }));
+        assert!(judged.contains(&JudgedConfidence { confidence: 0.05, right: false }) && judged.contains(&JudgedConfidence { confidence: 0.995, right: true }));
         for _ in 0..100_000 {
             reliability.count(0.97, true);
         }
@@ -138,14 +137,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_probability_counts_as_the_nearest_one() {
+    fn clamps_invalid_confidences() {
         let points = judged(&[(f64::NAN, false), (7.0, true), (-1.0, false), (f64::INFINITY, true)]);
         assert_eq!((expected_calibration_error(&points), brier_score(&points)), (Some(0.0), Some(0.0)));
     }
 
     proptest! {
         #[test]
-        fn both_are_ratios_whatever_is_stated(points in prop::collection::vec((any::<f64>(), any::<bool>()), 1..60)) {
+        fn measures_stay_between_zero_and_one(points in prop::collection::vec((any::<f64>(), any::<bool>()), 1..60)) {
             let points = judged(&points);
             for measure in [expected_calibration_error(&points), brier_score(&points)] {
                 prop_assert!(measure.is_some_and(|m| (0.0..=1.0).contains(&m)), "{measure:?}");

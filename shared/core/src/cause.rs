@@ -6,35 +6,35 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Every cause that picket can name.
+/// The causes that Picket can diagnose.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
     /// The working set outgrew a limit that was set too low.
     MemoryLimitTooLow,
-    /// Memory grows without load and is never given back.
+    /// Memory use grows independently of load and is never released.
     MemoryLeak,
     /// A new revision made errors or latency worse.
     BadDeployment,
     /// A new revision does not start (crash loop).
     CrashLoop,
-    /// More load than the replicas can carry, sustained.
+    /// Sustained load exceeds the capacity of the replicas.
     LoadSurge,
     /// A process is stuck (deadlock, exhausted pool) while load is as usual.
     StuckProcess,
     /// A volume is filling up.
     DiskFilling,
-    /// A certificate ends soon.
+    /// A certificate expires soon.
     CertificateExpiring,
-    /// Something it calls is slow or failing: the cause is there, not here.
+    /// A dependency is slow or failing, so the fault is in another service.
     SlowDependency,
-    /// Requests are set far above use.
+    /// Resource requests far exceed usage.
     OverRequested,
-    /// Nobody calls it.
+    /// The service receives no requests.
     IdleService,
-    /// Picket took its last replica while nobody called it, and now somebody does.
+    /// Picket scaled the idle service to zero, and requests have resumed.
     ScaledToZero,
-    /// A workload behaves as an intruder would.
+    /// A workload shows signs of an intrusion.
     SuspiciousWorkload,
 }
 

@@ -18,9 +18,9 @@ pub struct ClaimRequest {
     pub entry: EntryId,
     /// The work's digest.
     pub digest: Digest,
-    /// The actuator's lease of its own.
+    /// The epoch that the actuator received when it registered.
     pub actuator_epoch: u64,
-    /// Digest of the target as it was read before: the write's precondition is exactly that version [M3].
+    /// Digest of the target as read before the claim. The write is conditional on exactly that version [M3].
     pub before_digest: Digest,
     /// Hash of the audit record that is already durable (I8).
     pub audit_hash: Digest,
@@ -29,24 +29,22 @@ pub struct ClaimRequest {
 /// What the coordinator answers, once the claim is committed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClaimBody {
-    /// The entry.
     pub entry: EntryId,
     /// The work's digest.
     pub digest: Digest,
-    /// Who claimed it.
+    /// Epoch of the claiming actuator.
     pub actuator_epoch: u64,
-    /// When (coordinator time).
+    /// Coordinator time.
     pub claimed_at: Timestamp,
     /// The last moment for a report (coordinator time). The actuator's own deadline is shorter.
     pub act_deadline: Timestamp,
-    /// The token to stamp.
+    /// The token that every write must carry.
     pub token: FencingToken,
 }
 
 /// A committed claim, signed by the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClaimConfirmation {
-    /// What was committed.
     pub body: ClaimBody,
     /// Ed25519 over the body's JSON, hex.
     pub signature: String,
@@ -179,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_needs_both_signatures_and_the_same_entry() {
+    fn confirm_requires_both_signatures_and_matching_permit() {
         let key = SigningKey::from_bytes(&[7; 32]);
         let other = SigningKey::from_bytes(&[8; 32]);
         let permit = permit(&key);

@@ -23,16 +23,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A command with the key under which it is answered once.
+/// A command with its idempotency key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Request {
-    /// A retry carries the same and gets the first answer.
+    /// A retry uses the same id and gets the original answer.
     pub request_id: RequestId,
-    /// What is asked.
     pub command: Command,
 }
 
-/// How a person resolves what cannot be known.
+/// An operator's decision on an action whose result is unknown.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Resolution {
@@ -40,277 +39,248 @@ pub enum Resolution {
     Settled,
     /// It did not take effect.
     Failed,
-    /// Take it back.
+    /// Undo the action.
     Undo {
-        /// The stop epoch that was shown.
+        /// The stop epoch that the operator saw.
         stop_epoch: u64,
     },
 }
 
-/// What a lease of other automation is for. It sets who goes before whom, and who may be preempted by whom.
+/// The purpose of a lease of other automation. It determines queue order and preemption.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LeasePriority {
-    /// As the SecOps agent's acts.
+    /// Same class as the SecOps agent's actions.
     Containment,
-    /// As the SRE agent's acts.
+    /// Same class as the SRE agent's actions.
     #[default]
     Repair,
-    /// As the FinOps agent's acts.
+    /// Same class as the FinOps agent's actions.
     Savings,
 }
 
-/// Everything that can be asked. The comment says who may.
+/// The commands of the coordinator. Each description starts with the permitted sender.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "command", rename_all = "snake_case")]
 pub enum Command {
-    /// Agent: may I?
+    /// Agent: proposes an action.
     Propose {
-        /// The wish.
         proposal: Box<Proposal>,
     },
-    /// A proposal with the word of the user's rules on it, as the leader puts it into the log. No client may say this.
+    /// Leader: a proposal with the result of the user's rules, as written to the log. Clients cannot send it.
     ProposeRuled {
-        /// The wish.
         proposal: Box<Proposal>,
-        /// What was asked of the rules, and what they said.
+        /// The input and result of the rule evaluation.
         ruled: Box<Ruled>,
     },
-    /// Agent: the evidence for this digest still stands, as of this coordinator time.
+    /// Agent: confirms that the evidence for an approved action is still valid.
     Refresh {
         /// The approved entry.
         entry: EntryId,
-        /// The same work.
+        /// Must match the entry's digest.
         digest: Digest,
         /// Coordinator time obtained before the evidence was read again.
         evidence_echo: Timestamp,
     },
-    /// Human: yes, to exactly this digest, as shown under this stop epoch. Where two people must say yes, the first is answered that it still
-    /// awaits approval.
+    /// Human: approves exactly this digest under this stop epoch. If two approvals are needed, the answer to the first is that the entry still awaits approval.
     Approve {
-        /// Which.
         entry: EntryId,
-        /// What was shown.
+        /// The digest that the operator saw.
         digest: Digest,
-        /// The stop epoch that was shown.
+        /// The stop epoch that the operator saw.
         stop_epoch: u64,
     },
-    /// Human: no.
+    /// Human: denies an action.
     Deny {
-        /// Which.
         entry: EntryId,
-        /// Why.
         why: String,
     },
-    /// Observer or actuator: I take over this cluster; answers [`Answer::Epoch`].
+    /// Observer or actuator: takes over its cluster. The answer is [`Answer::Epoch`].
     Register,
-    /// Observer: what I see.
+    /// Observer: posts a complete reading of the cluster.
     PostFacts {
-        /// A reading.
         facts: Box<ClusterFacts>,
     },
-    /// Actuator: I am about to do it.
+    /// Actuator: claims a permit before executing the action.
     Claim {
-        /// Which, how, with what on record.
         claim: ClaimRequest,
     },
-    /// Actuator: how it went.
+    /// Actuator: reports the result of a claimed action.
     Report {
         /// The claimed entry.
         entry: EntryId,
-        /// The reporter's epoch; an old one is only audited [M13].
+        /// A report with an old epoch is only written to the audit log [M13].
         actuator_epoch: u64,
-        /// How it went.
         report: Report,
     },
-    /// Actuator: the sinks of this cluster refuse any token below [`StopView::fence_token`], as of this stop epoch.
+    /// Actuator: confirms that the cluster's targets reject tokens below [`StopView::fence_token`].
     FenceRaised {
-        /// The actuator's epoch.
         actuator_epoch: u64,
-        /// The stop epoch that was raised to.
+        /// The stop epoch for which the fences were raised.
         stop_epoch: u64,
     },
-    /// Observer: how it turned out.
+    /// Observer: grades an applied action.
     Grade {
         /// The entry being observed.
         entry: EntryId,
-        /// The observer's epoch.
         observer_epoch: u64,
-        /// The grade.
         outcome: Outcome,
     },
-    /// Human: take it back, as shown under this stop epoch.
+    /// Human: requests an undo.
     Undo {
-        /// Which.
         entry: EntryId,
-        /// The stop epoch that was shown.
+        /// The stop epoch that the operator saw.
         stop_epoch: u64,
     },
-    /// Human: what cannot be known is decided so.
+    /// Human: resolves an entry whose result is unknown or whose undo failed.
     Resolve {
-        /// Which.
         entry: EntryId,
-        /// How.
         resolution: Resolution,
     },
-    /// Human: everything stops, now.
+    /// Human: sets STOP, which blocks all actions immediately.
     Stop {
-        /// Undos may go on, unless a STOP that is set already withholds them.
+        /// Lets undos continue, unless a STOP that is already set forbids them.
         keep_undos: bool,
     },
-    /// Human: this STOP, and no later one, is over (agents stay in Observe until promoted or granted anew).
+    /// Human: releases the STOP of this epoch, never a later one. Agents stay in Observe until they are promoted again.
     Resume {
-        /// The stop epoch that was shown.
+        /// The stop epoch that the operator saw.
         stop_epoch: u64,
     },
-    /// Human: to this phase. Upwards only when earned, or by fiat under the demonstration CA, and as shown under this stop epoch.
+    /// Human: sets an agent's phase. A promotion needs the current stop epoch and, except under the demonstration CA, must pass the gate.
     SetPhase {
-        /// Whose.
         agent: AgentKind,
-        /// To what.
         phase: Phase,
-        /// The stop epoch that was shown; a demotion holds under any.
+        /// The stop epoch that the operator saw. A demotion ignores it.
         stop_epoch: u64,
-        /// Why, on record.
+        /// The reason to record.
         why: String,
     },
-    /// Human (or the demonstration's judge): right or wrong.
+    /// Human (or the demo's adjudicator): judges a diagnosis as right or wrong.
     Adjudicate {
         /// The judgement; `by` and `at` are filled in by the coordinator.
         adjudication: Adjudication,
     },
-    /// Observer: people did something themselves about what an entry is for, and picket has not.
+    /// Observer: reports that operators changed a workload on which Picket proposed an action but did not act.
     ForeignEvidence {
-        /// The entry; nothing of it was claimed.
+        /// The entry must never have been claimed.
         entry: EntryId,
-        /// The observer's epoch.
         observer_epoch: u64,
-        /// What they did; `at` is filled in by the coordinator.
+        /// The coordinator fills in `at`.
         evidence: Box<ForeignEvidence>,
     },
-    /// Anyone: I saw an invariant broken. Demotes the agent to Observe.
+    /// Anyone: reports a violated invariant. Demotes the agent to Observe.
     ReportViolation {
-        /// Which.
         invariant: Invariant,
-        /// Whose doing, when known.
+        /// The responsible agent, if known.
         agent: Option<AgentKind>,
-        /// In words.
         detail: String,
     },
-    /// Anyone but agents: lease these scopes now or not at all (other automation; the ledger takes its leases by itself).
+    /// Anyone but agents: leases all of these scopes immediately, or fails. It is meant for other automation; the ledger acquires its own leases.
     AcquireLease {
-        /// Sorted, each once, at most 16.
+        /// Sorted and unique; at most 16.
         scopes: Vec<Scope>,
         /// 1 s to 1 h.
         ttl_ms: i64,
     },
-    /// Anyone but agents: lease these scopes when it is my turn. While others hold them the answer is [`Answer::Waiting`]: the same
-    /// request (same id) keeps the place, and takes the lease once it is granted. Not asked again in time, the place lapses.
+    /// Anyone but agents: queues for a lease on these scopes. While they are held, the answer is [`Answer::Waiting`]. The client repeats the request with the same id to keep its place and to receive the lease. Otherwise the place expires.
     QueueLease {
-        /// Sorted, each once, at most 16.
+        /// Sorted and unique; at most 16.
         scopes: Vec<Scope>,
         /// 1 s to 1 h.
         ttl_ms: i64,
-        /// What for.
         #[serde(default)]
         priority: LeasePriority,
     },
-    /// The holder: longer, with all scopes that were taken together.
+    /// Lease holder: extends the lease on all of its scopes.
     RenewLease {
         /// Any one of its scopes.
         scope: Scope,
         /// The token it was granted with.
         token: FencingToken,
-        /// From now.
+        /// Counted from now.
         ttl_ms: i64,
     },
-    /// The holder: done, with all scopes that were taken together.
+    /// Lease holder: releases the lease on all of its scopes.
     ReleaseLease {
         /// Any one of its scopes.
         scope: Scope,
         /// The token it was granted with.
         token: FencingToken,
     },
-    /// Anyone: I have the answers to these requests and will not ask again. They need not be kept any longer.
+    /// Anyone: acknowledges answers so that the coordinator can drop them. The client must not retry these requests.
     ForgetAnswers {
         /// At most 1024.
         requests: Vec<RequestId>,
     },
-    /// Human: from now on these limits hold; also for what was permitted before, because a claim looks at them again.
+    /// Human: replaces the policy. It also applies to existing permits, because a claim checks the limits again.
     SetPolicy {
-        /// Its version is the present one's successor.
+        /// Its version must be the current version plus one.
         policy: Box<Policy>,
     },
-    /// Human, or the agent itself: its model, catalogue or calibration has changed, so what was earned counts no longer.
+    /// Human, or the agent itself: discards an agent's track record after its model, catalogue or calibration has changed.
     RestartEvidence {
-        /// Whose.
         agent: AgentKind,
         /// What changed.
         why: String,
     },
-    /// Actuator, after a restore from backup: what my journal says of my claims [M13].
+    /// Actuator: uploads a page of its journal after a restore from backup [M13].
     UploadJournal {
-        /// The actuator's epoch.
         actuator_epoch: u64,
         /// At most 256 at once.
         acts: Vec<JournaledAct>,
-        /// Nothing follows: a claim that no page has named is not in the journal.
+        /// Marks the final page. A claim that appeared on no page is not in the journal.
         last: bool,
     },
-    /// Human, after a restore from backup: this cluster's journal is lost; go on without it [M13].
+    /// Human: lets a restore continue without a cluster's lost journal [M13].
     WaiveJournal {
-        /// Whose.
         cluster: ClusterName,
-        /// Why, on record.
+        /// The reason to record.
         why: String,
     },
     /// Human: a backup of the ledger up to this revision is durable. Journals need not keep what it covers.
     BackupTaken {
-        /// The last revision that is in it.
+        /// The last revision in the backup.
         revision: u64,
     },
-    /// Human: this cluster is no more. Refused while one of its entries is open.
+    /// Human: removes a cluster. Refused while one of its entries is open.
     RetireCluster {
-        /// Which.
         cluster: ClusterName,
-        /// Why, on record.
+        /// The reason to record.
         why: String,
     },
-    /// Human: I have looked at what went wrong in this cluster; picket may act there again.
+    /// Human: closes a cluster's circuit breaker, so that Picket can act there again.
     ResetBreaker {
-        /// Which.
         cluster: ClusterName,
-        /// Why, on record.
+        /// The reason to record.
         why: String,
     },
-    /// Human: the coordinator's own nodes are to change. The leader puts it on record, and carries it out when the answer is Done.
+    /// Human: changes the coordinator's membership. The leader records the change, and carries it out if the answer is Done.
     ChangeMembers {
-        /// How.
         change: MemberChange,
     },
-    /// Node: time has passed. Drives every expiry; proposed by the leader only.
+    /// Leader: advances the replicated clock, which drives every expiry.
     Tick,
-    /// Node: every member knows the rules of this level, so they count from now on; proposed by the leader only.
+    /// Leader: activates a rule level once every member supports it.
     RaiseRules {
-        /// As the state machine numbers them.
+        /// The state machine's `RuleLevel`.
         level: u16,
     },
-    /// Observer: what has changed since an earlier reading.
+    /// Observer: posts the changes since an earlier reading.
     PostChanges {
-        /// The newer reading, with only the services that are new or have other facts.
+        /// The newer reading, with only the new and changed services.
         facts: Box<ClusterFacts>,
-        /// `seq` of the earlier one.
+        /// `seq` of the earlier reading.
         since: u64,
         /// Services that are gone.
         gone: BTreeSet<ServiceId>,
     },
-    /// The agent that proposed it, or the actuator of its cluster: this is not claimed yet and will not be done.
+    /// The proposing agent or the cluster's actuator: cancels an unclaimed entry that will not be carried out.
     Withdraw {
-        /// Which.
         entry: EntryId,
         /// The actuator's epoch; 0 from an agent.
         actuator_epoch: u64,
-        /// Why, for the person who approved it.
+        /// The reason, shown to the approver.
         why: String,
     },
 }
@@ -319,23 +289,22 @@ pub enum Command {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "decision", rename_all = "snake_case")]
 pub enum Decision {
-    /// No, and why.
+    /// The proposal is refused.
     Denied {
         /// Every broken limit.
         violations: Vec<Violation>,
     },
     /// Recorded; the agent only observes.
     Shadowed,
-    /// A person is asked.
+    /// The action needs approval.
     AwaitingApproval,
-    /// Another act holds the scope.
+    /// Another action holds the scope.
     Queued {
-        /// Entries before it.
+        /// Number of waiters ahead of this entry.
         position: u32,
     },
-    /// Yes.
+    /// The action may be claimed.
     Permitted {
-        /// The leave.
         permit: Box<Permit>,
     },
 }
@@ -357,45 +326,41 @@ impl Decision {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub enum Answer {
-    /// To Propose and Refresh.
+    /// Answer to Propose and Refresh.
     Decided {
-        /// The entry that was made.
         entry: EntryId,
-        /// What was decided.
         decision: Decision,
     },
-    /// To Register.
+    /// Answer to Register.
     Epoch {
         /// The caller's epoch from now on.
         epoch: u64,
     },
-    /// To Claim.
+    /// Answer to Claim.
     Claimed {
-        /// Signed.
         confirmation: ClaimConfirmation,
     },
-    /// To AcquireLease, QueueLease and RenewLease.
+    /// Answer to AcquireLease, QueueLease and RenewLease.
     Leased {
         /// One token per scope.
         tokens: BTreeMap<Scope, FencingToken>,
         /// Coordinator time.
         expires_at: Timestamp,
-        /// Somebody with precedence waits: the lease ends then, and no renewal makes it longer.
+        /// When a waiter with higher priority preempts the lease. A renewal cannot extend it beyond this time.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         preempt_at: Option<Timestamp>,
     },
-    /// To QueueLease: others come first.
+    /// Answer to QueueLease while the request is queued.
     Waiting {
-        /// Waiters before this one that want one of its scopes (1000 stands for that many or more).
+        /// Number of waiters ahead of this one that want one of its scopes, capped at 1000.
         position: u32,
-        /// Coordinator time: ask again before then, or lose the place.
+        /// The place in the queue expires at this coordinator time unless the client repeats the request.
         lapses_at: Timestamp,
     },
-    /// Done; nothing more to say.
+    /// The command succeeded.
     Done,
-    /// No.
+    /// The command was refused.
     Refused {
-        /// Every reason.
         violations: Vec<Violation>,
     },
 }
@@ -405,7 +370,7 @@ pub enum Answer {
 pub struct LedgerChange {
     /// Rises by one with every change, without gaps.
     pub revision: u64,
-    /// The entry after it.
+    /// The entry after the change.
     pub entry: LedgerEntry,
     /// The signed permit, when the entry is Permitted.
     pub permit: Option<Permit>,
@@ -414,56 +379,54 @@ pub struct LedgerChange {
 /// An answer to a watch.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct WatchPage {
-    /// Changes after the revision asked for, in order, gapless.
+    /// Changes after the requested revision, in order and without gaps.
     pub changes: Vec<LedgerChange>,
-    /// Ask for what comes after this.
+    /// The revision to pass to the next watch.
     pub revision: u64,
-    /// True when changes after the revision asked for are no longer kept: read the whole ledger, then go on from `revision`.
+    /// True if the requested changes are no longer kept. Read the whole ledger, then continue from `revision`.
     pub compacted: bool,
 }
 
-/// A lease, as everybody may see it.
+/// The public view of a lease.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LeaseView {
-    /// What it covers.
     pub scope: Scope,
-    /// Who holds it: an entry's id, or a principal.
+    /// An entry id or a principal.
     pub holder: String,
-    /// Its token.
     pub token: FencingToken,
     /// Coordinator time.
     pub expires_at: Timestamp,
-    /// Who waits, in order; the first hundred.
+    /// The first hundred waiters, in order.
     pub waiting: Vec<String>,
-    /// Somebody with precedence waits: the lease ends then, unless its act is claimed before.
+    /// When a waiter with higher priority preempts the lease, unless its action is claimed first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preempt_at: Option<Timestamp>,
 }
 
-/// Whether everything is stopped.
+/// The state of STOP.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StopView {
-    /// The latch.
+    /// True until an operator releases STOP.
     pub set: bool,
     /// Rises with every STOP.
     pub epoch: u64,
-    /// Undos may go on while it is set.
+    /// True if undos may continue during STOP.
     #[serde(default)]
     pub keep_undos: bool,
-    /// Who pressed it.
+    /// The principal that set STOP.
     pub by: String,
-    /// Claims whose writes may still be on their way: shown as "stopping" until there are none.
+    /// Number of claims whose writes may still be in flight. The status is "stopping" until it is 0.
     pub open_claims: u32,
-    /// STOP is set, and a write may still be on its way or a fence is not confirmed yet.
+    /// True if STOP is set, but a write may still be in flight or a fence is unconfirmed.
     #[serde(default)]
     pub stopping: bool,
-    /// What sinks must refuse everything below: issued by the last STOP, above every token before it.
+    /// Targets must reject all lower tokens. The last STOP issued it, so it is higher than every earlier token.
     #[serde(default)]
     pub fence_token: FencingToken,
-    /// Clusters whose sinks' fences are confirmed for this stop epoch.
+    /// Clusters whose fences are confirmed for this stop epoch.
     #[serde(default)]
     pub fences_confirmed: Vec<ClusterName>,
-    /// Clusters whose actuator must raise the fence to `fence_token` and say so ([`Command::FenceRaised`]).
+    /// Clusters whose actuator must still raise its fences to `fence_token` and send [`Command::FenceRaised`].
     #[serde(default)]
     pub fences_missing: Vec<ClusterName>,
     /// Who released the last STOP.
@@ -471,19 +434,19 @@ pub struct StopView {
     pub released_by: String,
 }
 
-/// One agent's phase, as everybody may see it.
+/// The public view of an agent's phase.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PhaseView {
     /// Phase and counts.
     pub state: PhaseState,
-    /// What the gate says.
+    /// Progress towards the next promotion.
     pub gate: GateReading,
     /// Diagnoses that a person must judge, the most urgent first; at most a hundred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub judgements_due: Vec<JudgementDue>,
 }
 
-/// Nothing is done in a cluster until a person says so ([`Command::ResetBreaker`]).
+/// An open circuit breaker. It blocks actions in a cluster until an operator sends [`Command::ResetBreaker`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BreakerView {
     /// Coordinator time.
@@ -492,12 +455,12 @@ pub struct BreakerView {
     pub why: String,
 }
 
-/// The coordinator at a glance.
+/// A summary of the coordinator's state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CoordinatorStatus {
-    /// The replicated clock: what makers of facts and evidence echo.
+    /// The replicated clock. Observers and agents use it to timestamp facts and evidence.
     pub now: Timestamp,
-    /// Of the ledger.
+    /// Revision of the ledger.
     pub revision: u64,
     /// The leader's node id, when there is one.
     pub leader: Option<u64>,
@@ -505,13 +468,11 @@ pub struct CoordinatorStatus {
     pub restore_epoch: u64,
     /// True under the demonstration CA.
     pub demonstration: bool,
-    /// STOP.
     pub stop: StopView,
-    /// Phases.
     pub phases: BTreeMap<AgentKind, PhaseView>,
     /// Live leases: the ledger's, and the first thousand of other automation.
     pub leases: Vec<LeaseView>,
-    /// Live leases, all of them.
+    /// Total number of live leases.
     #[serde(default)]
     pub leases_total: u64,
     /// Violations since the start of the evidence. An invariant that is not listed was never broken.

@@ -23,16 +23,16 @@ const GROUP_MAX: u32 = 20;
 const BETS: u32 = 16;
 
 /// Accuracies closer than this to 0 or 1 are not tested.
-const EDGE: f64 = 1e-4;
+const MARGIN: f64 = 1e-4;
 
 /// Adjudicated episodes in which a cause was named, by day and cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EpisodeGroups {
     /// The day that is still open, counted from the coordinator's epoch.
     day: i64,
-    /// Its groups: they prove something when the day is over.
+    /// Groups of the open day. They count towards the bounds once it has ended.
     open: Vec<Group>,
-    /// Groups of days that are over, by what they were like.
+    /// Groups of past days, counted by size and number of correct episodes.
     over: Vec<Alike>,
 }
 
@@ -43,7 +43,7 @@ struct Group {
     of: u32,
 }
 
-/// Groups of which as many episodes were right.
+/// The number of groups that have `right` correct episodes out of `of`.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 struct Alike {
     right: u32,
@@ -94,28 +94,28 @@ impl EpisodeGroups {
     /// wrong is at most `alpha`, however often it is computed.
     #[must_use]
     pub fn at_least(&self, alpha: f64) -> f64 {
-        self.edge(EDGE, 1.0, alpha).unwrap_or(0.0)
+        self.search_bound(MARGIN, 1.0, alpha).unwrap_or(0.0)
     }
 
     /// Returns the upper bound, with the same guarantee.
     #[must_use]
     pub fn at_most(&self, alpha: f64) -> f64 {
-        self.edge(1.0 - EDGE, 0.0, alpha).unwrap_or(1.0)
+        self.search_bound(1.0 - MARGIN, 0.0, alpha).unwrap_or(1.0)
     }
 
     /// Searches between `rejected` and the mean, and returns the last accuracy that bets on
     /// accuracies towards `to` refute. `None` without groups.
-    fn edge(&self, mut rejected: f64, to: f64, alpha: f64) -> Option<f64> {
+    fn search_bound(&self, mut rejected: f64, to: f64, alpha: f64) -> Option<f64> {
         let groups: f64 = self.over.iter().map(|alike| f64::from(alike.groups)).sum();
         let shares: f64 = self.over.iter().map(|alike| alike.share() * f64::from(alike.groups)).sum();
-        let mut stands = (groups > 0.0).then(|| (shares / groups).clamp(EDGE, 1.0 - EDGE))?;
-        if self.ln_won(rejected, to) < -alpha.ln() {
+        let mut accepted = (groups > 0.0).then(|| (shares / groups).clamp(MARGIN, 1.0 - MARGIN))?;
+        if self.ln_winnings(rejected, to) < -alpha.ln() {
             return Some(rejected);
         }
         // The winnings decrease as `p` approaches the mean, so bisection finds the limit.
         for _ in 0..20 {
-            let middle = f64::midpoint(rejected, stands);
-            if self.ln_won(middle, to) < -alpha.ln() { stands = middle } else { rejected = middle }
+            let middle = f64::midpoint(rejected, accepted);
+            if self.ln_winnings(middle, to) < -alpha.ln() { accepted = middle } else { rejected = middle }
         }
         Some(rejected)
     }
@@ -123,12 +123,12 @@ impl EpisodeGroups {
     /// Returns true if an accuracy of `p` or less is refuted at level `alpha`.
     #[must_use]
     pub fn refute_at_most(&self, p: f64, alpha: f64) -> bool {
-        self.ln_won(p, 1.0) >= -alpha.ln()
+        self.ln_winnings(p, 1.0) >= -alpha.ln()
     }
 
     /// Returns the logarithm of what bets against `p` have won. The bets are spread over the
     /// accuracies between `p` and `to`.
-    fn ln_won(&self, p: f64, to: f64) -> f64 {
+    fn ln_winnings(&self, p: f64, to: f64) -> f64 {
         let bet = |n: u32| {
             let instead = p + (to - p) * (f64::from(n) + 0.5) / f64::from(BETS);
             let stake = (instead - p) / (p * (1.0 - p));
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bounds_hold_the_mean_and_close_in() {
+    fn bounds_contain_mean_and_narrow_with_data() {
         let bounds = |groups: EpisodeGroups| (groups.at_least(0.05), groups.at_most(0.05));
         let (low, high) = bounds(EpisodeGroups::of_one(95, 5));
         assert!(0.8 < low && low < 0.95 && 0.95 < high && high < 1.0, "{low} {high}");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn one_cause_on_one_day_is_one_group_and_counts_when_the_day_is_over() {
+    fn groups_by_cause_and_day_and_counts_only_past_days() {
         let mut shared = EpisodeGroups::default();
         let mut apart = EpisodeGroups::default();
         for day in 0..20 {
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_grows_without_end() {
+    fn memory_is_bounded() {
         let mut groups = EpisodeGroups::default();
         for n in 0..100_000_u32 {
             groups.count(i64::from(n / 1000), &format!("cause {}", n % 90), n % 7 != 0);

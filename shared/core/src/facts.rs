@@ -20,7 +20,6 @@ pub const SCALE_TO_ZERO: &str = "scale-to-zero";
 /// One reading of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterFacts {
-    /// Which cluster.
     pub cluster: ClusterName,
     /// Rises with every observer that takes over; facts are ordered by (`observer_epoch`, `seq`).
     pub observer_epoch: u64,
@@ -30,7 +29,6 @@ pub struct ClusterFacts {
     pub echo: Timestamp,
     /// Version of the service graph that the dependants were taken from.
     pub graph_version: u64,
-    /// The services.
     pub services: BTreeMap<ServiceId, ServiceFacts>,
 }
 
@@ -81,29 +79,29 @@ impl ClusterFacts {
     }
 }
 
-/// What is known of one service.
+/// The observed state of one service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceFacts {
     /// Pods that are ready.
     pub ready: u32,
     /// Pods that exist.
     pub total: u32,
-    /// Pods that are wanted.
+    /// Desired number of pods.
     pub desired: u32,
-    /// Pods that are not ready for a reason that is not picket's.
+    /// Pods that are not ready for reasons other than Picket's actions.
     pub disrupted_by_others: u32,
     /// Importance, 1 (highest) to 3; label `picket.dev/tier`.
     pub tier: u8,
     /// Services that call it, directly or not.
     pub dependants: Vec<ServiceId>,
-    /// Namespaces that its failure touches, its own among them.
+    /// Namespaces that its failure affects, including its own.
     pub namespaces_touched: Vec<String>,
     /// User-facing error budget burn rate (1 = exactly spent at the period's end); 0 when unknown.
     pub error_budget_burn: f64,
-    /// Pods that the PodDisruptionBudgets of its pods let go at once; `None` without one.
+    /// Number of disruptions that its PodDisruptionBudgets allow; `None` if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disruptions_allowed: Option<u32>,
-    /// Somebody else's rollout is in progress.
+    /// True during a rollout that Picket did not start.
     pub foreign_rollout: bool,
     /// Label `picket.dev/managed: "false"`: picket must not touch it.
     pub protected: bool,
@@ -113,7 +111,7 @@ pub struct ServiceFacts {
     /// Why a person must approve every change of it (I13).
     #[serde(default, skip_serializing_if = "Guard::is_unknown")]
     pub guard: Guard,
-    /// Ready pods that a rollout keeps at the least, by the workload's own update strategy; `None` when that is not known.
+    /// Minimum number of ready pods during a rollout, according to the update strategy; `None` if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_ready: Option<u32>,
 }
@@ -131,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_make_the_later_reading_of_the_earlier_one() {
+    fn applying_changes_reproduces_later_reading() {
         let reading = |seq, services: &[(&str, u32)]| ClusterFacts {
             cluster: "east".into(),
             seq,

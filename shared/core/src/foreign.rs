@@ -1,5 +1,4 @@
-//! Changes that people made themselves to solve a problem. They are evidence for or against
-//! Picket's proposal, and independent, because nobody was asked for a judgement (docs/autonomy.md).
+//! Changes that operators made to solve a problem. They are independent evidence for or against Picket's proposal, because Picket did not prompt them (docs/autonomy.md).
 
 use crate::action::Remediation;
 use crate::ports::Readings;
@@ -58,7 +57,7 @@ impl fmt::Display for ForeignChange {
 const CONTROLLERS: [&str; 6] = ["kube-controller-manager", "keda-operator", "vpa-admission-controller", "vpa-updater", "kubelet", "picket"];
 
 /// Returns the field manager if a person is behind it.
-fn is_person(manager: Option<&String>) -> Option<&str> {
+fn human_manager(manager: Option<&String>) -> Option<&str> {
     manager.map(String::as_str).filter(|manager| !CONTROLLERS.contains(manager))
 }
 
@@ -68,12 +67,12 @@ fn is_person(manager: Option<&String>) -> Option<&str> {
 pub fn changes(before: &Readings, after: &Readings) -> Vec<(ForeignChange, String)> {
     let mut found = Vec::new();
     let writes = &after.last_writes;
-    if let (Some(from), Some(to), Some(by)) = (before.replicas_desired, after.replicas_desired, is_person(writes.replicas_by.as_ref()))
+    if let (Some(from), Some(to), Some(by)) = (before.replicas_desired, after.replicas_desired, human_manager(writes.replicas_by.as_ref()))
         && from != to
     {
         found.push((ForeignChange::Scaled { from, to }, by.to_owned()));
     }
-    let Some(by) = is_person(writes.template_by.as_ref()) else { return found };
+    let Some(by) = human_manager(writes.template_by.as_ref()) else { return found };
     if writes.template.is_some() && writes.template != before.last_writes.template && writes.template == before.last_writes.template_before
     {
         found.push((ForeignChange::RolledBack, by.to_owned()));
@@ -99,14 +98,14 @@ pub fn agrees(proposed: &Remediation, change: &ForeignChange) -> Option<bool> {
     }
 }
 
-/// What people did while an entry of the ledger had done nothing.
+/// A change that operators made while Picket's proposal was not carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ForeignEvidence {
-    /// It is what picket had proposed; `false`: its opposite, or the remedy for another cause.
+    /// True if the change matches the proposal; false if it is the opposite or remedies another cause.
     pub agrees: bool,
-    /// In words: `rolled it back`.
+    /// A description, such as `rolled it back`.
     pub what: String,
-    /// Through which field manager.
+    /// The field manager that made the change.
     pub by: String,
     /// When the observer saw it (coordinator time).
     pub at: Timestamp,
@@ -131,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_by_people_are_told_apart_from_those_by_controllers() {
+    fn ignores_changes_by_controllers() {
         let before = readings(3, "v2", "v1", 512.0, "kubectl-edit");
         let found = |after: Readings| changes(&before, &after).into_iter().map(|(change, _)| change).collect::<Vec<_>>();
         assert_eq!(found(before.clone()), []);

@@ -10,42 +10,41 @@ use serde::{Deserialize, Serialize};
 const MINUTE_MS: i64 = 60_000;
 const DAY_MINUTES: i64 = 24 * 60;
 
-/// A time in which picket changes nothing there. Undos go on: they bring back what people had left.
+/// A period in which Picket makes no changes. Undos are exempt, because they restore the previous state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Freeze {
-    /// In which cluster; `None` for all.
+    /// `None` matches all clusters.
     #[serde(default)]
     pub cluster: Option<ClusterName>,
-    /// In which namespace; `None` for all.
+    /// `None` matches all namespaces.
     #[serde(default)]
     pub namespace: Option<String>,
-    /// When.
     pub when: FreezeTime,
-    /// Kinds of acts that go on all the same, a quarantine for example.
+    /// Kinds of actions that remain allowed, such as a quarantine.
     #[serde(default)]
     pub except: Vec<RemediationKind>,
-    /// Why, for whoever wonders.
+    /// The reason, shown when an action is refused.
     pub why: String,
 }
 
-/// When a freeze holds, on the coordinator's clock.
+/// The schedule of a freeze, on the coordinator's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum FreezeTime {
-    /// Once.
+    /// A single period.
     Between {
-        /// From then on.
+        /// Inclusive.
         from: Timestamp,
-        /// Until just before then.
+        /// Exclusive.
         until: Timestamp,
     },
-    /// Every week.
+    /// A period that repeats every week.
     Weekly {
-        /// On these days (UTC).
+        /// Days on which it starts (UTC).
         days: Vec<Weekday>,
-        /// From this minute of the day, 0 to 1439 (UTC).
+        /// Start as a minute of the day, 0 to 1439 (UTC).
         from_minute: u16,
-        /// For so many minutes, at most a week; it may last beyond midnight.
+        /// Duration, at most a week. It may extend past midnight.
         minutes: u16,
     },
 }
@@ -54,19 +53,19 @@ pub enum FreezeTime {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Weekday {
-    /// ISO 8601's first.
+    /// ISO 8601 day 1.
     Monday,
-    /// Second.
+    /// ISO 8601 day 2.
     Tuesday,
-    /// Third.
+    /// ISO 8601 day 3.
     Wednesday,
-    /// Fourth.
+    /// ISO 8601 day 4.
     Thursday,
-    /// Fifth.
+    /// ISO 8601 day 5.
     Friday,
-    /// Sixth.
+    /// ISO 8601 day 6.
     Saturday,
-    /// Seventh.
+    /// ISO 8601 day 7.
     Sunday,
 }
 
@@ -138,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn it_speaks_of_what_it_names_and_no_more() {
+    fn freeze_covers_only_matching_actions() {
         let when = FreezeTime::Between { from: FRIDAY_EVENING, until: FRIDAY_EVENING.plus_ms(1000) };
         let restart = act(Remediation::RolloutRestart);
         let all = freeze(when);

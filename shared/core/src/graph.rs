@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn blast_radius_is_who_calls() {
+    fn dependants_are_transitive_callers() {
         let graph = chain();
         assert_eq!(graph.dependants(&id("db")), BTreeMap::from([(id("cart"), 1), (id("web"), 2)]));
         assert_eq!(graph.dependencies(&id("web")).len(), 3);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn edges_age_and_the_version_tells() {
+    fn expiring_edges_increases_version() {
         let mut graph = chain();
         let version = graph.version();
         graph.observe_call(&id("web"), &id("cart"), Timestamp(99), 1);
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn it_travels() {
+    fn snapshot_round_trips() {
         let graph = chain();
         assert_eq!(ServiceGraph::from_snapshot(&graph.snapshot()).snapshot(), graph.snapshot());
     }

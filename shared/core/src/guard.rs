@@ -14,16 +14,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Guard {
-    /// The observer has not looked, or could not read everything that would tell.
+    /// The observer has not checked the workload, or could not read all the objects needed.
     #[default]
     Unknown,
-    /// The observer has looked, and nothing asks for a person.
+    /// The observer found no reason to require approval.
     Free,
     /// It is in a system namespace.
     SystemNamespace,
     /// Its pods have a priority class that is critical to the cluster or to a node.
     PriorityClass,
-    /// Its pods answer the cluster's DNS.
+    /// Its pods serve the cluster's DNS.
     ClusterDns,
     /// The API server calls its pods as an admission webhook.
     Webhook,
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_ready_pod_is_not_taken_without_a_person() {
+    fn removing_last_ready_pod_needs_approval() {
         for remediation in [
             Remediation::RolloutRestart,
             Remediation::Rollback { to_revision: 3 },
@@ -124,7 +124,7 @@ mod tests {
         ] {
             assert_eq!(asked(remediation.clone(), &free(3, Some(2))), []);
             assert_eq!(asked(remediation.clone(), &free(1, Some(0))), [LimitRule::LastReadyPod]);
-            assert_eq!(asked(remediation.clone(), &free(1, None)), [LimitRule::LastReadyPod], "nobody knows");
+            assert_eq!(asked(remediation.clone(), &free(1, None)), [LimitRule::LastReadyPod], "unknown strategy");
             assert_eq!(asked(remediation, &free(0, Some(0))), [], "there is none to lose");
         }
         assert_eq!((asked(scale(1), &free(3, Some(0))), asked(scale(0), &free(3, Some(2)))), (vec![], vec![LimitRule::LastReadyPod]));
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn no_act_on_a_guarded_workload_goes_without_a_person() {
+    fn guarded_workload_always_needs_approval() {
         let guards = [Guard::Unknown, Guard::SystemNamespace, Guard::PriorityClass, Guard::ClusterDns, Guard::Webhook, Guard::ApiService];
         for guard in guards.into_iter().chain([Guard::Component, Guard::Picket]) {
             let known = ServiceFacts { guard, ..free(3, Some(2)) };
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_lets_a_workload_go_to_zero_and_nothing_else() {
+    fn scale_to_zero_label_exempts_only_scaling() {
         let mut known = free(3, Some(0));
         known.labels.insert(SCALE_TO_ZERO.to_owned(), "true".to_owned());
         assert_eq!((asked(scale(0), &known), asked(Remediation::RolloutRestart, &known)), (vec![], vec![LimitRule::LastReadyPod]));

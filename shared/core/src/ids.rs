@@ -28,11 +28,11 @@ text_id! {
     ClusterName,
     /// An incident, `inc-…`.
     IncidentId,
-    /// A ledger entry, and so the action that it stands for and its permit: `act-…`.
+    /// A ledger entry, `act-…`. It also identifies the entry's action and permit.
     EntryId,
-    /// A proposal, chosen by the agent; a retry carries the same.
+    /// A proposal. The agent chooses the id and reuses it for retries.
     ProposalId,
-    /// The key under which a request to the coordinator is answered once.
+    /// The idempotency key of a request to the coordinator.
     RequestId,
     /// A runbook or post-mortem in the knowledge base.
     DocumentId,
@@ -43,11 +43,9 @@ text_id! {
 #[schemars(with = "String")]
 #[serde(try_from = "String")]
 pub struct ServiceId {
-    /// The cluster it runs in.
     pub cluster: ClusterName,
-    /// Its Kubernetes namespace.
     pub namespace: String,
-    /// Its name (the workload's).
+    /// The workload's name.
     pub name: String,
 }
 
@@ -109,11 +107,11 @@ impl TryFrom<String> for ServiceId {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum AgentKind {
-    /// Repairs what is broken.
+    /// Repairs faults.
     Sre,
-    /// Saves what is wasted.
+    /// Reduces wasted resources.
     FinOps,
-    /// Contains what is dangerous.
+    /// Contains security threats.
     SecOps,
 }
 
@@ -137,7 +135,7 @@ impl fmt::Display for AgentKind {
     }
 }
 
-/// Who speaks, taken from the mutual-TLS certificate and never from a message.
+/// The identity of a caller, taken from its mutual-TLS certificate and never from a message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Principal {
@@ -214,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_principal_reads_back_from_its_name() {
+    fn principal_round_trips() {
         for principal in [
             Principal::Agent(AgentKind::FinOps),
             Principal::Observer("a".into()),
@@ -231,14 +229,14 @@ mod tests {
     }
 
     #[test]
-    fn a_principals_file_name_is_safe_and_its_own() {
+    fn file_stem_is_safe_and_unique() {
         assert_eq!(Principal::Agent(AgentKind::Sre).file_stem(), "agent-sre");
         assert_eq!(Principal::Human("../a".into()).file_stem(), "human-.._2fa");
         assert_ne!(Principal::Human("a/b".into()).file_stem(), Principal::Human("a_2fb".into()).file_stem());
     }
 
     #[test]
-    fn a_workload_reads_back_with_its_kind() {
+    fn workload_id_round_trips_with_kind() {
         for (kind, text, said) in [("Deployment", "east/shop/db", None), ("StatefulSet", "east/shop/StatefulSet/db", Some("StatefulSet"))] {
             let id = ServiceId::of_workload("east", "shop", kind, "db");
             assert_eq!((id.to_string().as_str(), id.kind()), (text, said));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// An invariant's number.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-#[allow(missing_docs, reason = "`says` states each")]
+#[allow(missing_docs, reason = "`statement` describes each")]
 pub enum Invariant {
     I1,
     I2,
@@ -49,7 +49,7 @@ impl Invariant {
 
     /// Returns the invariant as a sentence.
     #[must_use]
-    pub const fn says(self) -> &'static str {
+    pub const fn statement(self) -> &'static str {
         match self {
             Self::I1 => "at most one live lease per scope",
             Self::I2 => "fencing tokens of a scope strictly increase",

@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Where an entry stands.
+/// The state of a ledger entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum EntryState {
@@ -14,31 +14,31 @@ pub enum EntryState {
     Shadowed,
     /// Waits for a lease.
     Queued,
-    /// Waits for a person.
+    /// Waits for approval.
     AwaitingApproval,
-    /// A person said yes; the agent must refresh its evidence.
+    /// Approved; the agent must refresh its evidence.
     Approved,
     /// May be claimed.
     Permitted,
-    /// Being done.
+    /// An actuator is executing the action.
     Claimed,
-    /// Done; the observer watches.
+    /// The action was applied, and the observer monitors the result.
     Observing,
-    /// Nobody can say how it turned out: pages; a person may undo it.
+    /// The result could not be graded. Pages an operator, who may undo the action.
     Inconclusive,
-    /// Being taken back by a child entry.
+    /// A child entry is undoing the action.
     Undoing,
-    /// Not knowable whether it took effect: keeps its budget, pages.
+    /// It is unknown whether the action took effect. Keeps its budget and pages an operator.
     Indeterminate,
-    /// The undo failed: keeps its budget, pages.
+    /// The undo failed. Keeps its budget and pages an operator.
     UndoFailed,
-    /// Over. Terminal.
+    /// The action was graded or resolved. Terminal.
     Settled,
-    /// Proven without effect. Terminal.
+    /// The action had no effect. Terminal.
     Failed,
-    /// Taken back. Terminal.
+    /// The action was undone. Terminal.
     RolledBack,
-    /// Too late. Terminal.
+    /// A deadline passed before the claim. Terminal.
     Expired,
     /// Stopped, demoted or preempted. Terminal.
     Cancelled,
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn every_state_that_is_not_terminal_has_a_way_out() {
+    fn non_terminal_states_have_a_transition() {
         for from in EntryState::ALL.into_iter().filter(|s| !s.is_terminal() && *s != EntryState::Inconclusive) {
             assert!(LedgerEvent::ALL.into_iter().any(|e| next(from, e).is_ok()), "{from:?}");
         }

@@ -16,58 +16,53 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// One entry of the ledger, as everybody may see it.
+/// The public view of a ledger entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LedgerEntry {
-    /// Its id.
     pub id: EntryId,
-    /// Where it stands.
     pub state: EntryState,
-    /// For an undo: the entry that it takes back.
+    /// For an undo: the entry that it reverts.
     pub parent: Option<EntryId>,
-    /// For an entry being taken back: the undo.
+    /// The undo of this entry, if there is one.
     pub child: Option<EntryId>,
-    /// What is to be done.
     pub work: Work,
-    /// Its digest: what an approval names.
+    /// Digest of `work`. Approvals refer to it.
     pub digest: Digest,
-    /// The proposal.
     pub proposal: Proposal,
-    /// The graver of the agent's grade and the coordinator's own.
+    /// The more severe of the agent's and the coordinator's assessments.
     pub severity: Severity,
     /// Pods reserved while it holds budget.
     pub cost_pods: u32,
     /// Broken limits, when denied.
     pub violations: Vec<Violation>,
-    /// Who approved, when somebody did; of two, the second.
+    /// The approver; the second one if two are required.
     pub approved_by: Option<String>,
-    /// Who said yes first, where two people must.
+    /// The first approver if two are required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_approved_by: Option<String>,
     /// The lease's tokens, when permitted.
     pub tokens: BTreeMap<Scope, FencingToken>,
     /// Epoch of the actuator that claimed it.
     pub actuator_epoch: Option<u64>,
-    /// The claim, when made.
     pub claim: Option<ClaimRequest>,
-    /// Nothing of its claim is on its way any more: its effect, its absence or its fence was confirmed.
+    /// True if no write of the claim is in flight: its effect, its absence or its fence was confirmed.
     #[serde(default)]
     pub fenced: bool,
-    /// What the user's rules were asked when it was proposed; `None` for undos, and where nobody asked.
+    /// The input of the user's rules at the time of the proposal; `None` for undos and if no rules were evaluated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked: Option<Box<RuleQuestion>>,
-    /// What was reported.
+    /// The actuator's report.
     pub report: Option<Report>,
-    /// How it was graded.
+    /// The observer's grade.
     pub outcome: Option<Outcome>,
-    /// What people did about it themselves, where picket did nothing.
+    /// A change that operators made while Picket did not act.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_others: Option<Box<ForeignEvidence>>,
-    /// True while a person is asked to look.
+    /// True while the entry needs an operator's attention.
     pub paging: bool,
-    /// Every state it was in: (when, what), in coordinator time.
+    /// All states so far, each with the coordinator time at which it began.
     pub history: Vec<(Timestamp, EntryState)>,
-    /// When its present state runs out.
+    /// When the current state expires.
     pub deadline: Option<Timestamp>,
 }
 

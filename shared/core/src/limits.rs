@@ -9,16 +9,16 @@ use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How far an act's service may reach when it fails.
+/// How far a failure of the changed service may spread.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum BlastRadius {
-    /// Itself alone.
+    /// Only the service itself.
     Service,
     /// Services of its own namespace.
     #[default]
     ServiceNamespace,
-    /// As `service_namespace`, and services that share the namespace without a call to it.
+    /// Like `service_namespace`, including services in the namespace that do not call it.
     Namespace,
     /// Anything in the cluster.
     Cluster,
@@ -29,28 +29,26 @@ pub enum BlastRadius {
 pub struct LimitRules {
     /// Share of the fleet's ready pods, and of its services, that may be disrupted at once, 0..=0.25.
     pub max_fleet_restart_ratio: f64,
-    /// No second act of a kind on a service within this, from the first one's resolution.
+    /// Minimum time from the resolution of an action to the next one of the same kind on that service.
     pub cooldown_ms: i64,
-    /// Farthest reach.
     pub blast_radius: BlastRadius,
-    /// Confidence from which an act may be proposed, 0..1.
+    /// Minimum confidence for a proposal, 0..1.
     pub min_confidence: f64,
-    /// Confidence from which an act that cannot be undone may be proposed, 0..1.
+    /// Minimum confidence for an action that cannot be undone, 0..1.
     pub min_confidence_irreversible: f64,
-    /// Evidence older than this leads to no claim.
+    /// Maximum age of the evidence at the time of a claim.
     pub evidence_ttl_ms: i64,
-    /// Facts older than this lead to no claim.
+    /// Maximum age of the facts at the time of a claim.
     pub facts_ttl_ms: i64,
-    /// Acts of one cluster that may be open at once.
+    /// Maximum number of open actions per cluster.
     pub max_open_actions: u32,
-    /// Acts of one cluster that may be claimed within an hour, 1..=1024.
+    /// Maximum number of claims per cluster and hour, 1..=1024.
     #[serde(default = "max_actions_per_hour")]
     pub max_actions_per_hour: u32,
-    /// So many acts of one cluster that end badly within an hour (regressed, unclear, not undone) and nothing more is done there until a
-    /// person resets its breaker; 1..=1024.
+    /// Number of bad outcomes (regression, unknown result, failed undo) within an hour that opens a cluster's circuit breaker, 1..=1024. It blocks actions until an operator resets it.
     #[serde(default = "breaker_failures")]
     pub breaker_failures: u32,
-    /// Nothing is done in a cluster that has not been watched without a gap for this long; 0 for no wait.
+    /// How long a cluster must be observed without interruption before the first action; 0 disables the wait.
     #[serde(default)]
     pub warmup_ms: i64,
 }
@@ -85,71 +83,71 @@ impl Default for LimitRules {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LimitRule {
-    /// Pods of the fleet.
+    /// Too many pods would be disrupted at once.
     FleetBudget,
-    /// Services of the fleet.
+    /// Too many services would be disrupted at once.
     ServiceShare,
-    /// Too soon after the last.
+    /// The cooldown of the previous action has not ended.
     Cooldown,
-    /// Its failure would reach too far.
+    /// A failure of the service would spread too far.
     BlastRadius,
-    /// Not sure enough.
+    /// The confidence of the diagnosis is too low.
     Confidence,
     /// Facts are missing or too old.
     StaleFacts,
     /// Evidence is too old.
     StaleEvidence,
-    /// Picket must not touch it.
+    /// The workload is labelled `picket.dev/managed=false`.
     Protected,
-    /// Somebody else's rollout is in progress.
+    /// A rollout that Picket did not start is in progress.
     ForeignRollout,
-    /// Its last ready replica would go.
+    /// The action would leave too few replicas.
     ReplicaFloor,
-    /// More replicas at once than any load explains.
+    /// The action would add too many replicas at once.
     ReplicaCeiling,
-    /// Too many open acts in the cluster.
+    /// The cluster has too many open actions.
     OpenActions,
     /// The service is not in the facts.
     UnknownService,
-    /// The same target has an act under way.
+    /// Another action on the same target is in progress.
     TargetBusy,
-    /// The agent may not do this kind of act, or not say this.
+    /// The sender may not use this action or command.
     NotAllowed,
-    /// A person said no.
+    /// An operator denied the action.
     DeniedByHuman,
     /// STOP is set.
     Stopped,
-    /// A bound of the coordinator's memory.
+    /// A collection in the coordinator's state is full.
     Capacity,
     /// A value is not a number or out of range.
     Malformed,
-    /// A rule of the user's policy.
+    /// The user's rules forbid the action.
     UserPolicy,
-    /// Changes are frozen there now.
+    /// A change freeze is in effect.
     ChangeFreeze,
-    /// Too many acts within the hour.
+    /// The hourly limit on actions is reached.
     RateLimit,
-    /// Too many acts of the cluster ended badly: a person must look.
+    /// The cluster's circuit breaker is open, and an operator must reset it.
     BreakerOpen,
-    /// It takes back what another act did within the hour: a person must decide.
+    /// The action reverses another one of the last hour, so it needs approval.
     Oscillation,
     /// The cluster has not been watched for long enough.
     ColdStart,
-    /// A PodDisruptionBudget allows fewer pods to go.
+    /// The action would violate a PodDisruptionBudget.
     DisruptionBudget,
     /// The coordinator was restored from a backup and not released yet.
     Restoring,
-    /// Put into the log by a node that had ceased to lead: nothing was done, send the same request again.
+    /// A former leader proposed the command. It had no effect; retry the same request.
     Deposed,
-    /// A person has denied this kind of act on this workload for this incident, whoever asks again.
+    /// An operator has denied this kind of action on this workload for this incident. The denial applies to all agents.
     DeniedBefore,
     /// The workload is changed only with a person's approval.
     Guarded,
-    /// The workload would be left without a ready pod, or may be: only with a person's approval.
+    /// The action may leave the workload without a ready pod, so it needs approval.
     LastReadyPod,
-    /// The cluster would refuse the act, set it back or not be changed by it.
+    /// The cluster would reject, revert or ignore the action.
     NotPossible,
-    /// What the act is for is over.
+    /// The problem that the action addresses has ended.
     NotNeeded,
 }
 
@@ -173,14 +171,13 @@ impl LimitRule {
     }
 }
 
-/// One broken limit, with its reason in words.
+/// A violated limit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Violation {
-    /// Which.
     pub rule: LimitRule,
-    /// The invariant that it protects, when one.
+    /// The invariant that the limit protects, if any.
     pub invariant: Option<Invariant>,
-    /// In words, with the figures.
+    /// A readable explanation with the relevant numbers.
     pub reason: String,
 }
 
@@ -192,7 +189,7 @@ impl Violation {
 
     /// Appends to the reason the key of the policy setting that defines the limit.
     #[must_use]
-    pub fn naming_setting(mut self) -> Self {
+    pub fn with_setting_name(mut self) -> Self {
         if let Some(setting) = self.rule.setting() {
             self.reason = format!("{} (policy: `{setting}`)", self.reason);
         }
@@ -215,13 +212,13 @@ pub enum RolloutCost {
 /// worse.
 #[must_use]
 pub fn cost_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
-    let taken = taken_pods(counted, action, facts);
+    let taken = unavailable_pods(counted, action, facts);
     if replaces_pods(action) { taken.max(1) } else { taken }
 }
 
 /// Returns the number of pods that an action makes unavailable at the same time. For a rollout with an unknown strategy, this is a quarter
 /// of the pods, rounded up.
-fn taken_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
+fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
     match &action.remediation {
         _ if replaces_pods(action) => match facts.kept_ready {
             // A rollout cannot make a pod unavailable that is not ready.
@@ -344,10 +341,10 @@ pub fn check_target(rules: &LimitRules, facts: &ClusterFacts, action: &Action, c
         broken.push(Violation::new(LimitRule::ForeignRollout, None, format!("somebody else's rollout of {service} is in progress")));
     }
     let is_noticed = disrupts && !(counted == RolloutCost::Strategy && spares_callers(action, known));
-    if let Some(reason) = reach(rules.blast_radius, service, known).filter(|_| is_noticed) {
+    if let Some(reason) = blast_radius_violation(rules.blast_radius, service, known).filter(|_| is_noticed) {
         broken.push(Violation::new(LimitRule::BlastRadius, None, reason));
     }
-    let cost = taken_pods(counted, action, known);
+    let cost = unavailable_pods(counted, action, known);
     // A quarantine takes the pods out of service on purpose. A PodDisruptionBudget is meant for
     // maintenance and does not apply.
     let asks_budget = action.kind() != RemediationKind::Quarantine;
@@ -381,7 +378,7 @@ pub fn check_target(rules: &LimitRules, facts: &ClusterFacts, action: &Action, c
     broken
 }
 
-fn reach(limit: BlastRadius, service: &ServiceId, facts: &ServiceFacts) -> Option<String> {
+fn blast_radius_violation(limit: BlastRadius, service: &ServiceId, facts: &ServiceFacts) -> Option<String> {
     let outside: Vec<_> = match limit {
         BlastRadius::Cluster => return None,
         BlastRadius::Service => facts.dependants.iter().map(ToString::to_string).collect(),
@@ -442,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn one_act_adds_no_more_replicas_than_a_load_explains() {
+    fn limits_scale_up_factor() {
         let facts = cluster(20, 3);
         let scaled = |replicas| {
             let action = Action { service: ServiceId::new("c", "n", "s0"), remediation: Remediation::Scale { replicas, from: 3 } };
@@ -453,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tenth_is_a_tenth() {
+    fn budget_rounds_down_and_rejects_invalid_ratios() {
         assert_eq!(budget_pods(0.10, 30), 3);
         assert_eq!(budget_pods(0.10, 29), 2);
         assert_eq!(budget_pods(0.10, 9), 0);
@@ -500,7 +497,7 @@ mod tests {
     }
 
     #[test]
-    fn the_target_is_looked_at() {
+    fn rejects_protected_unknown_and_far_reaching_targets() {
         let rules = LimitRules::default();
         let mut facts = cluster(20, 3);
         let action = restart("s0");
@@ -514,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn a_budget_of_the_cluster_is_kept_where_it_is_stricter() {
+    fn respects_pod_disruption_budget() {
         let rules = LimitRules::default();
         let mut facts = cluster(20, 8);
         let action = restart("s0");
@@ -572,14 +569,14 @@ mod tests {
 
     #[test]
     fn a_refusal_names_the_setting() {
-        let broken = Violation::new(LimitRule::BlastRadius, None, "a failure of n/s0 would reach payments").naming_setting();
+        let broken = Violation::new(LimitRule::BlastRadius, None, "a failure of n/s0 would reach payments").with_setting_name();
         assert_eq!(broken.reason, "a failure of n/s0 would reach payments (policy: `limits.blast_radius`)");
         let other = Violation::new(LimitRule::Protected, None, "labelled");
-        assert_eq!(other.clone().naming_setting(), other);
+        assert_eq!(other.clone().with_setting_name(), other);
     }
 
     #[test]
-    fn ages_from_the_future_are_refused_like_old_ones() {
+    fn rejects_future_and_stale_timestamps() {
         let rules = LimitRules::default();
         let now = Timestamp(1_000_000);
         assert!(check_age(&rules, now, now, now).is_empty());
@@ -588,7 +585,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_undone_needs_more() {
+    fn irreversible_actions_need_higher_confidence() {
         let rules = LimitRules::default();
         assert!(check_confidence(&rules, RemediationKind::Scale, 0.86).is_none());
         assert!(check_confidence(&rules, RemediationKind::RolloutRestart, 0.86).is_some());

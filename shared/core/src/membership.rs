@@ -6,37 +6,35 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A change of the coordinator's nodes; a person's, on record before it is carried out.
+/// A membership change that an operator requests. It is recorded before it is carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "change", rename_all = "snake_case")]
 pub enum MemberChange {
-    /// A node that never was one: it learns the log, and has no vote yet.
+    /// Adds a new node as a learner, which replicates the log but does not vote.
     Add {
         /// Its id, as in its certificate. Ids are never used twice.
         id: u64,
         /// `host:port` where the others reach it.
         address: String,
     },
-    /// A learner that has caught up gets a vote.
+    /// Makes a learner that has caught up a voter.
     Promote {
-        /// Which.
         id: u64,
     },
-    /// A node is none any more, for ever.
+    /// Removes a node permanently.
     Remove {
-        /// Which.
         id: u64,
     },
-    /// A learner that has caught up gets the vote of another, which is removed: one change, never one voter fewer.
+    /// Replaces a voter with a learner that has caught up. This is one change, so the number of voters never drops.
     Replace {
-        /// Who goes.
+        /// The voter to remove.
         old: u64,
-        /// Who comes.
+        /// The learner to promote.
         new: u64,
     },
-    /// Another node is to lead.
+    /// Transfers leadership to another node.
     Transfer {
-        /// Which; `None` for the one that is closest behind.
+        /// `None` selects the node with the least lag.
         to: Option<u64>,
     },
 }
@@ -54,35 +52,32 @@ impl fmt::Display for MemberChange {
     }
 }
 
-/// A change, with the key under which it is put on record once.
+/// A membership change with its idempotency key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberRequest {
-    /// A retry carries the same.
+    /// A retry uses the same id.
     pub request_id: RequestId,
-    /// How.
     pub change: MemberChange,
 }
 
-/// What a member does.
+/// The Raft role of a member.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberRole {
-    /// Votes; a majority of these commits.
+    /// Counts towards the majority that commits entries.
     Voter,
-    /// Takes the log, and has no vote.
+    /// Replicates the log but does not vote.
     Learner,
 }
 
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberView {
-    /// Its id.
     pub id: u64,
-    /// Where the group's membership says it is; a node's own configuration may say otherwise.
+    /// The address in the Raft membership. A node's configuration can override it.
     pub address: String,
-    /// What it does.
     pub role: MemberRole,
-    /// Entries of the leader's log that it does not have yet; `None` when nothing is known (only the leader knows).
+    /// Replication lag in log entries; `None` if unknown. Only the leader knows it.
     #[serde(default)]
     pub behind: Option<u64>,
     /// Milliseconds since it last answered the leader; `None` when it never did.
@@ -90,29 +85,27 @@ pub struct MemberView {
     pub answered_ms_ago: Option<u64>,
 }
 
-/// A change, as it was asked for.
+/// A requested membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberRecord {
-    /// When, on the replicated clock.
+    /// Coordinator time.
     pub at: Timestamp,
-    /// Who.
+    /// The principal that requested it.
     pub by: String,
-    /// What.
     pub change: MemberChange,
 }
 
 /// The coordinator's nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MembersView {
-    /// Who leads.
     pub leader: Option<u64>,
     /// Members, by id.
     pub members: Vec<MemberView>,
     /// A change of voters has begun and is not complete: both the old and the new majority are needed. The next change completes it.
     pub is_joint: bool,
-    /// Ids that were members and are none: never used again.
+    /// Ids of former members. They are never reused.
     pub removed: Vec<u64>,
-    /// The newest changes that were asked for, oldest first.
+    /// The most recent requested changes, oldest first.
     pub changes: Vec<MemberRecord>,
 }
 

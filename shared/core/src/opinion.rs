@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_opinion_is_written_and_read_back() {
+    fn opinion_round_trips() {
         let service = ServiceId::new("east", "shop", "cart");
         let stances = [
             Stance::Pending,

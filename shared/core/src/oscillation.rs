@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn back_and_forth_is_told_from_once_more() {
+    fn distinguishes_reversal_from_repetition() {
         let scale = |from, replicas| Remediation::Scale { replicas, from };
         let raise = |bytes| Remediation::SetMemoryLimit { container: "c".into(), limit_bytes: bytes };
         let cut = |bytes| Remediation::SetResources { container: "c".into(), cpu_request_millicores: 100, memory_bytes: bytes };

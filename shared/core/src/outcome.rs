@@ -8,11 +8,9 @@ use std::collections::BTreeMap;
 /// An object of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct ObjectRef {
-    /// Kind: `Deployment`, `PersistentVolumeClaim`, `Secret`, `NetworkPolicy`; below [`IN_GIT`] for a manifest in a repository.
+    /// `Deployment`, `PersistentVolumeClaim`, `Secret` or `NetworkPolicy`. Prefixed with [`IN_GIT`] for a manifest in a repository.
     pub kind: String,
-    /// Namespace.
     pub namespace: String,
-    /// Name.
     pub name: String,
 }
 
@@ -35,15 +33,15 @@ impl ObjectRef {
 pub struct Receipt {
     /// The object that was written.
     pub object: ObjectRef,
-    /// The fields before.
+    /// Field values before the write.
     pub before: BTreeMap<String, serde_json::Value>,
-    /// The fields after; an undo needs every one to equal this still.
+    /// Field values after the write. An undo requires all of them to be unchanged.
     pub after: BTreeMap<String, serde_json::Value>,
     /// The version that the write was conditioned on.
     pub resource_version_before: String,
-    /// The version that it made.
+    /// The version that the write created.
     pub resource_version_after: String,
-    /// When (coordinator time, as the actuator knew it).
+    /// The actuator's estimate of the coordinator time.
     pub applied_at: Timestamp,
 }
 
@@ -51,23 +49,20 @@ pub struct Receipt {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "report", rename_all = "snake_case")]
 pub enum Report {
-    /// It took effect.
+    /// The action took effect.
     Applied {
-        /// What changed.
         receipt: Receipt,
     },
-    /// It did not, and never will: the fence was raised on exactly the version before [M1].
+    /// The action had no effect and never will: the fence was raised on exactly the version that the write required [M1].
     NoEffect {
-        /// Why it was not done.
         why: String,
     },
-    /// Neither could be proven, or only some writes landed.
+    /// Neither effect nor absence could be proven, or only some writes landed.
     CannotTell {
-        /// What is known.
         why: String,
-        /// What landed, when that is reversible.
+        /// The writes that landed, if they can be undone.
         landed: Option<Receipt>,
-        /// Nothing more can land: the fence was raised, or the version that the write asks for is gone.
+        /// True if no further write can land: the fence was raised, or the required version no longer exists.
         #[serde(default)]
         fenced: bool,
     },
@@ -84,28 +79,25 @@ impl Report {
     }
 }
 
-/// The observer's grade of an applied act (I10).
+/// The observer's grade of an applied action (I10).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum Outcome {
     /// The service is as it was before the incident.
     Recovered {
-        /// In words, with the figures.
+        /// A readable explanation with the measurements.
         why: String,
     },
     /// Nothing changed.
     NoEffect {
-        /// In words.
         why: String,
     },
-    /// It is worse than before the act.
+    /// The service is worse than before the action.
     Regressed {
-        /// In words.
         why: String,
     },
     /// Too little data.
     Inconclusive {
-        /// In words.
         why: String,
     },
 }
@@ -130,25 +122,23 @@ impl Outcome {
     }
 }
 
-/// Was the diagnosis right, was the action right, and who says so.
+/// A judgement of whether a diagnosis and its action were correct.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Adjudication {
-    /// Of which incident.
     pub incident: crate::ids::IncidentId,
-    /// Of which agent.
     pub agent: crate::ids::AgentKind,
-    /// The episode, `service|cause`: the same within 24 h counts once.
+    /// `service|cause`. An episode counts once in 24 hours.
     pub episode: String,
     /// True when cause and action were right.
     pub correct: bool,
     /// True when picket named a cause, false when it abstained.
     pub diagnosed: bool,
-    /// The probability that the agent gave the cause that it named, before calibration, 0..1: what calibration is fitted to.
+    /// The uncalibrated probability of the diagnosed cause, 0..1. Calibration is fitted to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stated: Option<f64>,
-    /// Who says so.
+    /// The principal that made the judgement.
     pub by: String,
-    /// When (coordinator time).
+    /// Coordinator time.
     pub at: Timestamp,
 }
 

@@ -1,7 +1,7 @@
 //! The health of the mesh's components, based on their own reports.
 //!
 //! A component publishes a report on the bus after steps that succeeded or failed, never on a
-//! timer, so a component that hangs reports nothing. A listener collects the reports in a [`Roll`].
+//! timer, so a component that hangs reports nothing. A listener collects the reports in a [`HealthTracker`].
 //! All times are real wall-clock times.
 
 use crate::ids::{AgentKind, ClusterName};
@@ -171,7 +171,7 @@ impl PartReport {
     }
 
     /// Moves all times by `ms`, to convert them to another clock.
-    fn make_later_by(&mut self, ms: i64) {
+    fn shift_times(&mut self, ms: i64) {
         self.at = self.at.plus_ms(ms);
         self.succeeded_at = self.succeeded_at.map(|at| at.plus_ms(ms));
         if let Some(failure) = &mut self.failure {
@@ -182,7 +182,7 @@ impl PartReport {
 
 /// The health of a component.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum PartHealth {
     /// Its steps succeed.
     Working,
     /// It sends reports, but no step has succeeded for a while.
@@ -195,7 +195,7 @@ pub enum Standing {
     Unknown,
 }
 
-impl Standing {
+impl PartHealth {
     /// Returns the name that JSON uses.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -210,7 +210,7 @@ impl Standing {
 
     /// Returns true if a person should look at the component.
     #[must_use]
-    pub const fn is_trouble(self) -> bool {
+    pub const fn is_unhealthy(self) -> bool {
         matches!(self, Self::Failing | Self::Silent | Self::Unheard)
     }
 }
@@ -219,7 +219,7 @@ impl Standing {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartState {
     pub part: Part,
-    pub standing: Standing,
+    pub standing: PartHealth,
     /// Its last known successful step.
     pub succeeded_at: Option<Timestamp>,
     /// Its latest failures.
@@ -255,11 +255,11 @@ impl PartState {
         let age = self.since().map(|since| span(now.since_ms(since)));
         let of = |what: &str| age.as_ref().map_or_else(|| what.to_owned(), |age| format!("{what} for {age}"));
         match self.standing {
-            Standing::Working => "working".to_owned(),
-            Standing::Failing => of("failing"),
-            Standing::Silent => of("silent"),
-            Standing::Unheard => "never heard".to_owned(),
-            Standing::Unknown => "not known while the bus is silent".to_owned(),
+            PartHealth::Working => "working".to_owned(),
+            PartHealth::Failing => of("failing"),
+            PartHealth::Silent => of("silent"),
+            PartHealth::Unheard => "never heard".to_owned(),
+            PartHealth::Unknown => "not known while the bus is silent".to_owned(),
         }
     }
 }
@@ -279,25 +279,25 @@ pub fn span(ms: i64) -> String {
 /// What a listener knows about all components. Times are on the listener's own clock, because the
 /// clocks of other machines may be wrong.
 #[derive(Clone, Debug)]
-pub struct Roll {
+pub struct HealthTracker {
     expected: BTreeSet<Part>,
     /// The last report of each component, with its times on the listener's clock.
-    heard: BTreeMap<Part, PartReport>,
+    latest: BTreeMap<Part, PartReport>,
     /// When listening started. A component can only be missing if it had enough time since then to
     /// send a report.
     listening_since: Timestamp,
     bus_answered_at: Option<Timestamp>,
-    is_bus_heard: bool,
+    is_bus_reachable: bool,
     revision: u64,
 }
 
-impl Roll {
+impl HealthTracker {
     /// Creates a listener that expects these components, and adds every other one that sends
     /// reports. A listener that keeps listening passes the current time as `listening_since`. One
     /// that looks only once passes a time long ago.
     #[must_use]
     pub const fn new(expected: BTreeSet<Part>, listening_since: Timestamp) -> Self {
-        Self { expected, heard: BTreeMap::new(), listening_since, bus_answered_at: None, is_bus_heard: true, revision: 0 }
+        Self { expected, latest: BTreeMap::new(), listening_since, bus_answered_at: None, is_bus_reachable: true, revision: 0 }
     }
 
     /// Returns the newest revision that was received. The next query to the bus asks for values
@@ -309,53 +309,53 @@ impl Roll {
 
     /// Processes an answer of the bus: the values on topics that start with
     /// [`PartReport::TOPIC_PREFIX`], or `None` if the bus did not answer.
-    pub fn hear_bus(&mut self, answer: Option<&[TopicValue]>, now: Timestamp) {
-        let Some(words) = answer else {
-            self.is_bus_heard = false;
+    pub fn record_bus_poll(&mut self, answer: Option<&[TopicValue]>, now: Timestamp) {
+        let Some(values) = answer else {
+            self.is_bus_reachable = false;
             return;
         };
         let before = self.bus_answered_at;
-        if !self.is_bus_heard {
+        if !self.is_bus_reachable {
             // No report could arrive while the bus was gone, so that time does not count as
             // silence.
-            self.forgive(now.since_ms(before.unwrap_or(self.listening_since)));
+            self.discount_outage(now.since_ms(before.unwrap_or(self.listening_since)));
         }
-        (self.is_bus_heard, self.bus_answered_at) = (true, Some(now));
-        for word in words {
-            self.revision = self.revision.max(word.revision);
-            let Ok(mut report) = serde_json::from_slice::<PartReport>(&word.value) else { continue };
+        (self.is_bus_reachable, self.bus_answered_at) = (true, Some(now));
+        for value in values {
+            self.revision = self.revision.max(value.revision);
+            let Ok(mut report) = serde_json::from_slice::<PartReport>(&value.value) else { continue };
             // A report that arrives while listening was just sent. For one that was stored before,
             // its own time counts.
-            let said_at = if before.is_some() { now } else { report.at.min(now) };
-            report.make_later_by(said_at.since_ms(report.at));
+            let sent_at = if before.is_some() { now } else { report.at.min(now) };
+            report.shift_times(sent_at.since_ms(report.at));
             // Several processes of one component share its topic. The component works as long as
             // one of them does.
-            report.succeeded_at = report.succeeded_at.max(self.heard.get(&report.part).and_then(|known| known.succeeded_at));
-            self.heard.insert(report.part.clone(), report);
+            report.succeeded_at = report.succeeded_at.max(self.latest.get(&report.part).and_then(|known| known.succeeded_at));
+            self.latest.insert(report.part.clone(), report);
         }
     }
 
-    fn forgive(&mut self, ms: i64) {
+    fn discount_outage(&mut self, ms: i64) {
         self.listening_since = self.listening_since.plus_ms(ms);
-        for report in self.heard.values_mut().filter(|report| report.part.reports()) {
-            report.make_later_by(ms);
+        for report in self.latest.values_mut().filter(|report| report.part.reports()) {
+            report.shift_times(ms);
         }
     }
 
     /// Processes the coordinator's list of its nodes. Members are expected like the components in
     /// the configuration, and removed nodes are no longer expected.
-    pub fn hear_members(&mut self, view: &MembersView, now: Timestamp) {
+    pub fn record_members(&mut self, view: &MembersView, now: Timestamp) {
         let is_member = |part: &Part| !matches!(part, Part::Coordinator { id } if view.member(*id).is_none());
         self.expected.retain(is_member);
-        self.heard.retain(|part, _| is_member(part));
+        self.latest.retain(|part, _| is_member(part));
         for member in &view.members {
             let part = Part::Coordinator { id: member.id };
             self.expected.insert(part.clone());
             let Some(ago_ms) = member.answered_ms_ago else { continue };
             let at = now.plus_ms(-i64::try_from(ago_ms).unwrap_or(i64::MAX));
-            let known = self.heard.get(&part).map(|known| known.at);
+            let known = self.latest.get(&part).map(|known| known.at);
             if Some(at) > known {
-                self.heard.insert(part.clone(), PartReport { succeeded_at: Some(at), ..PartReport::new(part, member.address.clone(), at) });
+                self.latest.insert(part.clone(), PartReport { succeeded_at: Some(at), ..PartReport::new(part, member.address.clone(), at) });
             }
         }
     }
@@ -364,23 +364,23 @@ impl Roll {
     #[must_use]
     pub fn states(&self, now: Timestamp) -> Vec<PartState> {
         let answered_at = self.bus_answered_at.unwrap_or(self.listening_since);
-        let is_bus_gone = !self.is_bus_heard && now.since_ms(answered_at) >= BUS_SILENT_AFTER_MS;
+        let is_bus_gone = !self.is_bus_reachable && now.since_ms(answered_at) >= BUS_SILENT_AFTER_MS;
         let bus = PartState {
             part: Part::Bus,
-            standing: if is_bus_gone { Standing::Silent } else { Standing::Working },
+            standing: if is_bus_gone { PartHealth::Silent } else { PartHealth::Working },
             succeeded_at: self.bus_answered_at,
             failure: None,
             instance: String::new(),
         };
         // While the bus does not answer, the silence of components that report on it means nothing.
-        let judged_at = |part: &Part| if part.reports() && !self.is_bus_heard { answered_at } else { now };
-        let all: BTreeSet<&Part> = self.expected.iter().chain(self.heard.keys()).collect();
+        let judged_at = |part: &Part| if part.reports() && !self.is_bus_reachable { answered_at } else { now };
+        let all: BTreeSet<&Part> = self.expected.iter().chain(self.latest.keys()).collect();
         let others = all.into_iter().filter_map(|part| {
             let state = self.state(part, judged_at(part));
             if !is_bus_gone || !part.reports() {
                 return state;
             }
-            Some(PartState { standing: Standing::Unknown, ..state.unwrap_or_else(|| never_heard(part)) })
+            Some(PartState { standing: PartHealth::Unknown, ..state.unwrap_or_else(|| never_reported(part)) })
         });
         std::iter::once(bus).chain(others).collect()
     }
@@ -388,26 +388,26 @@ impl Roll {
     /// Returns `None` for a component that may still be starting, and for one that is not expected
     /// and has been silent for a long time.
     fn state(&self, part: &Part, now: Timestamp) -> Option<PartState> {
-        let Some(report) = self.heard.get(part) else {
-            return (now.since_ms(self.listening_since) >= SILENT_AFTER_MS).then(|| never_heard(part));
+        let Some(report) = self.latest.get(part) else {
+            return (now.since_ms(self.listening_since) >= SILENT_AFTER_MS).then(|| never_reported(part));
         };
         let silent_ms = now.since_ms(report.at);
         if silent_ms >= FORGOTTEN_AFTER_MS && !self.expected.contains(part) {
             return None;
         }
         let PartReport { part, instance, succeeded_at, failure, .. } = report.clone();
-        let mut state = PartState { part, standing: Standing::Working, succeeded_at, failure, instance };
+        let mut state = PartState { part, standing: PartHealth::Working, succeeded_at, failure, instance };
         if silent_ms >= SILENT_AFTER_MS {
-            state.standing = Standing::Silent;
+            state.standing = PartHealth::Silent;
         } else if state.since().is_some_and(|since| now.since_ms(since) >= SILENT_AFTER_MS) {
-            state.standing = Standing::Failing;
+            state.standing = PartHealth::Failing;
         }
         Some(state)
     }
 }
 
-fn never_heard(part: &Part) -> PartState {
-    PartState { part: part.clone(), standing: Standing::Unheard, succeeded_at: None, failure: None, instance: String::new() }
+fn never_reported(part: &Part) -> PartState {
+    PartState { part: part.clone(), standing: PartHealth::Unheard, succeeded_at: None, failure: None, instance: String::new() }
 }
 
 #[cfg(test)]

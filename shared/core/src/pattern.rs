@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
+    fn star_matches_any_text() {
         for (pattern, text, fits) in [
             ("kube-*", "kube-system", true),
             ("kube-*", "kube", false),

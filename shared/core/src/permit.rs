@@ -11,37 +11,34 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What is signed.
+/// The signed content of a permit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PermitBody {
-    /// The ledger entry.
     pub entry: EntryId,
-    /// Whose actuator may claim it.
+    /// Only this cluster's actuator may claim the permit.
     pub cluster: ClusterName,
-    /// What may be done.
     pub work: Work,
-    /// Its digest.
+    /// Digest of `work`.
     pub digest: Digest,
     /// The lease's token for each scope.
     pub tokens: BTreeMap<Scope, FencingToken>,
     /// Pods reserved from the disruption budget.
     pub reserved_pods: u32,
-    /// Issued (coordinator time).
+    /// Coordinator time.
     pub issued_at: Timestamp,
-    /// Void from then on (coordinator time).
+    /// Coordinator time.
     pub expires_at: Timestamp,
-    /// Void when STOP has been pressed since.
+    /// A later STOP invalidates the permit.
     pub stop_epoch: u64,
-    /// Void when the coordinator was restored from a backup since.
+    /// A later restore from backup invalidates the permit.
     pub restore_epoch: u64,
     /// True under the demonstration CA: a real actuator refuses it.
     pub demonstration: bool,
 }
 
-/// A permit as it travels. Holding one proves nothing: the claim does.
+/// A signed permit. It authorises an action only together with a confirmed claim.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Permit {
-    /// What is permitted.
     pub body: PermitBody,
     /// Ed25519 over the body's JSON, hex.
     pub signature: String,

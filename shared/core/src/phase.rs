@@ -10,12 +10,12 @@ use std::fmt;
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
-    /// Nothing: its proposals are recorded and scored.
+    /// Proposals are recorded and scored, but not carried out.
     #[default]
     Observe,
-    /// What a person approved.
+    /// Every action needs approval.
     Assist,
-    /// Severity 3-4 without approval.
+    /// Actions of severity 3 and 4 run without approval.
     Autonomous,
 }
 
@@ -45,22 +45,21 @@ impl fmt::Display for Phase {
     }
 }
 
-/// What the gate knows of one agent.
+/// An agent's phase and track record.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PhaseState {
-    /// The phase it is in.
     pub phase: Phase,
-    /// Since when (coordinator time).
+    /// Start of the phase (coordinator time).
     pub since: Timestamp,
-    /// Who or what put it there.
+    /// The reason for the last phase change.
     pub because: String,
     /// True when it was granted under the demonstration CA, not earned.
     pub by_fiat: bool,
     /// Adjudicated episodes in which picket named a cause.
     pub episodes: u32,
-    /// Of those, right ones.
+    /// Number of those episodes that were correct.
     pub correct: u32,
-    /// The same by day and cause: what bounds of the accuracy are made of.
+    /// The episodes grouped by day and cause, for computing accuracy bounds.
     #[serde(default)]
     pub groups: EpisodeGroups,
     /// Adjudicated incidents in which it abstained.
@@ -71,32 +70,31 @@ pub struct PhaseState {
     pub last_at: Option<Timestamp>,
     /// Violations since the evidence started.
     pub violations: u32,
-    /// What became of the probabilities that it gave causes.
+    /// Stated probabilities and their outcomes, for calibration.
     #[serde(default)]
     pub reliability: crate::calibration::Reliability,
 }
 
-/// A diagnosis that a person must judge; after this time it counts as wrong.
+/// A diagnosis that an operator must judge. It counts as wrong after the deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JudgementDue {
-    /// Of which incident.
     pub incident: crate::ids::IncidentId,
-    /// Coordinator time.
+    /// The deadline (coordinator time).
     pub by: Timestamp,
 }
 
-/// What the gate asks for. From the configuration's `orchestration.phased_rollout`.
+/// Requirements for a promotion, from `orchestration.phased_rollout` in the configuration.
 #[derive(Copy, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateRule {
     /// The lower bound of accuracy must reach this, 0..1.
     pub accuracy_threshold: f64,
-    /// More violations than this and nothing is earned.
+    /// Maximum number of violations.
     pub violation_limit: u32,
-    /// At least so many episodes.
+    /// Minimum number of judged episodes.
     pub episodes_min: u32,
-    /// Over at least so many days.
+    /// Minimum number of days that the episodes must span.
     pub days_min: f64,
-    /// Share of incidents with a diagnosis must reach this, 0..1: silence earns nothing.
+    /// Minimum share of incidents with a diagnosis, 0..1. It prevents an agent from passing by abstaining.
     pub coverage_min: f64,
 }
 
@@ -106,32 +104,32 @@ impl Default for GateRule {
     }
 }
 
-/// What the gate says, with what is still missing in words.
+/// The result of evaluating the gate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReading {
     /// Share of right episodes; `None` without episodes.
     pub accuracy: Option<f64>,
-    /// Lower bound of it at 95 %, valid however often one looks ([`EpisodeGroups::at_least`]).
+    /// Lower 95 % bound of the accuracy. It stays valid under repeated evaluation ([`EpisodeGroups::at_least`]).
     pub accuracy_low: f64,
-    /// Its upper bound, of every episode by itself: what demotes.
+    /// Upper bound of the accuracy, with episodes treated as independent. Demotions use it.
     pub accuracy_high: f64,
     /// Share of adjudicated incidents that had a diagnosis.
     pub coverage: f64,
-    /// What is still missing; empty means that the next phase is earned.
+    /// Unmet requirements. Empty if the agent can be promoted.
     pub missing: Vec<String>,
 }
 
 /// The probability that the gate is ever wrong about an agent, in either direction, however often
 /// it is evaluated.
-pub const MISTAKE: f64 = 0.05;
+pub const ERROR_PROBABILITY: f64 = 0.05;
 
 /// Evaluates the gate.
 #[must_use]
 pub fn gate(state: &PhaseState, rule: &GateRule) -> GateReading {
-    let low = state.groups.at_least(MISTAKE);
+    let low = state.groups.at_least(ERROR_PROBABILITY);
     // The upper bound counts every episode separately and at once: a needless demotion only costs
     // time, but a late one does harm.
-    let high = EpisodeGroups::of_one(state.correct, state.episodes.saturating_sub(state.correct)).at_most(MISTAKE);
+    let high = EpisodeGroups::of_one(state.correct, state.episodes.saturating_sub(state.correct)).at_most(ERROR_PROBABILITY);
     let seen = state.episodes + state.abstained;
     let coverage = if seen == 0 { 0.0 } else { f64::from(state.episodes) / f64::from(seen) };
     let days = match (state.first_at, state.last_at) {
@@ -145,7 +143,7 @@ pub fn gate(state: &PhaseState, rule: &GateRule) -> GateReading {
     if days < rule.days_min {
         missing.push(format!("{:.1} more days", rule.days_min - days));
     }
-    if !state.groups.refute_at_most(rule.accuracy_threshold, MISTAKE) {
+    if !state.groups.refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY) {
         missing.push(format!("accuracy is only sure to be above {low:.3}, {:.2} is asked for", rule.accuracy_threshold));
     }
     if coverage < rule.coverage_min {
@@ -163,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_earns_nothing() {
+    fn low_coverage_blocks_promotion() {
         let state = PhaseState {
             episodes: 200,
             correct: 200,

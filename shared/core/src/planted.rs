@@ -10,7 +10,7 @@ pub(crate) const fn permits_unverified() -> bool {
 #[cfg(feature = "planted-faults")]
 pub(crate) use on::permits_unverified;
 #[cfg(feature = "planted-faults")]
-pub use on::take_permits_unverified;
+pub use on::skip_permit_verification;
 
 #[cfg(feature = "planted-faults")]
 mod on {
@@ -21,7 +21,7 @@ mod on {
     }
 
     /// Sets whether this thread accepts permits without checking their signature and digest.
-    pub fn take_permits_unverified(planted: bool) {
+    pub fn skip_permit_verification(planted: bool) {
         UNVERIFIED.set(planted);
     }
 

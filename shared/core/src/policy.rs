@@ -10,24 +10,24 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Limits, severities that need a yes, and caps on phases.
+/// Limits, approval requirements and phase caps.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Policy {
-    /// The version before, plus one: two people who change it at once do not overwrite each other.
+    /// Must be the previous version plus one, so that concurrent edits cannot overwrite each other.
     pub version: u64,
     /// Hard limits.
     pub limits: LimitRules,
-    /// Severities that never run without approval; 1 and 2 are among them whatever is written here.
+    /// Severities that always need approval. 1 and 2 are always included.
     pub approval_severities: Vec<u8>,
-    /// Severities whose acts need the yes of two different people, where they need one at all.
+    /// Severities for which an approval needs two different people.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub two_person_severities: Vec<u8>,
-    /// Caps, at most 64.
+    /// At most 64.
     pub caps: Vec<PhaseCap>,
-    /// Times in which nothing is changed, at most 64.
+    /// At most 64.
     #[serde(default)]
     pub freezes: Vec<Freeze>,
-    /// Rules of the user by agent, in Cedar. An agent without any is bound by the limits alone.
+    /// The user's Cedar rules by agent. Only the limits apply to an agent without rules.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rules: BTreeMap<AgentKind, String>,
 }
@@ -43,22 +43,22 @@ impl Policy {
     }
 }
 
-/// Lowers the phase for some acts; it can never raise one.
+/// Lowers the phase for matching actions. It never raises a phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PhaseCap {
-    /// Whose acts; `None` for everybody's. So with the others.
+    /// `None` matches all agents.
     #[serde(default)]
     pub agent: Option<AgentKind>,
-    /// Acts of which kind.
+    /// `None` matches all kinds of actions.
     #[serde(default)]
     pub kind: Option<RemediationKind>,
-    /// In which cluster.
+    /// `None` matches all clusters.
     #[serde(default)]
     pub cluster: Option<ClusterName>,
-    /// In which namespace.
+    /// `None` matches all namespaces.
     #[serde(default)]
     pub namespace: Option<String>,
-    /// The highest phase for those.
+    /// The highest phase for matching actions.
     pub at_most: Phase,
 }
 
@@ -80,7 +80,7 @@ mod tests {
     use crate::ids::ServiceId;
 
     #[test]
-    fn a_cap_speaks_of_what_it_names_and_no_more() {
+    fn cap_covers_only_matching_actions() {
         let restart = Action { service: ServiceId::new("east", "shop", "cart"), remediation: Remediation::RolloutRestart };
         let all = PhaseCap { agent: None, kind: None, cluster: None, namespace: None, at_most: Phase::Assist };
         assert!(all.covers(AgentKind::Sre, &restart));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_phase_is_that_of_the_caps_for_all_actions() {
+    fn highest_phase_ignores_partial_caps() {
         let cap = |agent, namespace: Option<&str>, at_most| PhaseCap {
             agent,
             kind: None,

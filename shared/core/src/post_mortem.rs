@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn experience_is_counted_and_a_success_forgets_failures() {
+    fn counts_attempts_and_resets_failures_on_success() {
         let service = ServiceId::new("east", "shop", "cart");
         let one = |recovered| PostMortem {
             service: service.clone(),

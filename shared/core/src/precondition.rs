@@ -8,34 +8,34 @@ use serde::{Deserialize, Serialize};
 /// Maximum factor by which one action may increase a memory limit, a request or a volume.
 pub const GROWTH_MAX: f64 = 4.0;
 
-/// The least memory that a container can start in. A smaller figure is a slip of a unit: `500m` is half a byte.
+/// Minimum memory in which a container can start. A smaller value indicates a wrong unit: `500m` is half a byte.
 pub const MEMORY_MIN_BYTES: u64 = 4 << 20;
 
-/// One thing that must be so, or the act would do nothing, or something else than was weighed.
+/// A condition without which the action would have no effect, or an unintended one.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Precondition {
-    /// Nobody else's rollout of it is in progress: pods would be replaced twice, and nobody could tell whose the outcome is.
+    /// No other rollout is in progress. Otherwise pods would be replaced twice, and the outcome could not be attributed.
     NoForeignRollout,
-    /// No autoscaler sets its replicas: it would set them back.
+    /// No autoscaler controls the replicas. It would revert the change.
     NotAutoscaled,
-    /// The autoscaler is that of this workload.
+    /// The autoscaler targets this workload.
     ScalesTheService,
-    /// No figure becomes more than [`GROWTH_MAX`] times what stands: nobody needs that at once, and a slip of a unit looks just like it.
+    /// No value grows by more than a factor of [`GROWTH_MAX`]. A larger step is unnecessary and may indicate a wrong unit.
     NoGreatLeap,
-    /// The namespace's quotas and LimitRanges have room for what the act adds: else the change is taken, and its pods are turned away.
+    /// The change fits the namespace's quotas and LimitRanges. Otherwise the API would accept it but reject the new pods.
     WithinQuota,
-    /// cert-manager made the secret: the annotation means nothing to anybody else.
+    /// cert-manager issued the Secret. Other issuers ignore the renewal annotation.
     IssuedByCertManager,
-    /// It is not paused: the change would reach no pod.
+    /// The Deployment is not paused. Otherwise the change would reach no pod.
     NotPaused,
-    /// No VerticalPodAutoscaler sets the container's requests and limits: it would set them back.
+    /// No VerticalPodAutoscaler controls the container's requests and limits. It would revert the change.
     ResourcesNotAutoscaled,
-    /// Pods are given what the template says: a webhook that rewrites it would make the act a mere restart.
+    /// No webhook overrides the template's values. Otherwise the action would only restart the pods.
     ReachesPods,
-    /// Nothing else sets the autoscaler's bounds: it would set them back.
+    /// No other controller manages the autoscaler's bounds. It would revert the change.
     BoundsNotManaged,
-    /// The claim has its volume: one that is not bound yet cannot grow.
+    /// The PersistentVolumeClaim is bound. An unbound claim cannot be expanded.
     Bound,
 }
 
@@ -54,7 +54,7 @@ impl RemediationKind {
                 Precondition::NoGreatLeap,
                 Precondition::WithinQuota,
             ],
-            // Whether its storage class lets a volume grow, the dry run tells.
+            // The dry run checks whether the storage class allows expansion.
             Self::ExpandVolume => &[Precondition::Bound, Precondition::NoGreatLeap],
             Self::Scale => &[Precondition::NotAutoscaled, Precondition::WithinQuota],
             Self::SetReplicaBounds => &[Precondition::ScalesTheService, Precondition::BoundsNotManaged],

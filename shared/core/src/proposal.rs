@@ -11,26 +11,23 @@ use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A proposed act with the reasons for it.
+/// A proposed action with the reasons for it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Proposal {
-    /// Chosen by the agent; a retry carries the same.
+    /// The agent chooses the id and reuses it for retries.
     pub id: ProposalId,
-    /// Who proposes. Must be the identity in the certificate.
+    /// Must match the identity in the certificate.
     pub agent: AgentKind,
-    /// For which incident.
     pub incident: IncidentId,
-    /// Because of what.
     pub cause: Cause,
-    /// The agent's grade; the coordinator takes the graver of its own and this.
+    /// The agent's assessment. The coordinator uses its own if that is more severe.
     pub severity: Severity,
     /// Calibrated confidence, 0..1.
     pub confidence: f64,
     /// How many services the incident degrades.
     pub services_degraded: u32,
-    /// The symptoms, for the coordinator's own severity.
+    /// The coordinator computes its own severity from these.
     pub symptoms: Vec<crate::anomaly::Symptom>,
-    /// What to do.
     pub action: Action,
     /// Coordinator time obtained *before* the evidence was read [M9]: its age is now − this.
     pub evidence_echo: Timestamp,
@@ -39,24 +36,23 @@ pub struct Proposal {
     /// Saving, in US dollars a month (FinOps).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monthly_saving_usd: Option<f64>,
-    /// One plain sentence for whoever approves.
+    /// A one-sentence summary for the approver.
     pub sentence: String,
 }
 
-/// What a ledger entry stands for: an act, or taking one back.
+/// The work of a ledger entry: an action or its undo.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "work", rename_all = "snake_case")]
 pub enum Work {
-    /// Do it.
+    /// Carries out an action.
     Do {
-        /// What.
         action: Action,
     },
-    /// Take the parent's act back.
+    /// Reverts the parent entry's action.
     Undo {
         /// The parent's action.
         action: Action,
-        /// What the parent changed: the undo writes `before` where `after` still stands [M5].
+        /// The parent's changes. The undo restores `before` if the fields still equal `after` [M5].
         receipt: Receipt,
     },
 }

@@ -10,20 +10,18 @@ use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One claim, as the actuator's journal knows it. The restored ledger may be older than the claim, or know it as open.
+/// A claim from an actuator's journal. The restored ledger may not contain it, or may show it as open.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct JournaledAct {
-    /// As it was sent to the lost life of the coordinator.
+    /// The claim as sent to the coordinator before the restore.
     pub claim: ClaimRequest,
-    /// What was claimed.
     pub work: Work,
-    /// Who wished it, and why.
     pub proposal: Box<Proposal>,
     /// Pods that were reserved for it.
     pub cost_pods: u32,
     /// The token that it was stamped with.
     pub token: FencingToken,
-    /// How it went; `None` while the actuator is still proving it.
+    /// `None` while the actuator is still determining the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<Report>,
 }
@@ -31,18 +29,18 @@ pub struct JournaledAct {
 /// What a restored coordinator still waits for.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RestoreView {
-    /// Who restored it.
+    /// The principal that restored the backup.
     pub by: String,
-    /// When, on the replicated clock.
+    /// Time of the restore (coordinator time).
     pub since: Timestamp,
-    /// The longest cooldown and the act deadline of the lost life are over then.
+    /// When all cooldowns and action deadlines from before the restore have passed.
     pub ready_at: Timestamp,
-    /// Clusters whose sinks have not confirmed the new epoch.
+    /// Clusters whose targets are not yet fenced at the new epoch.
     pub fences_missing: Vec<ClusterName>,
-    /// Clusters whose actuator has not sent its journal, and nobody has waived it.
+    /// Clusters whose journal was neither uploaded nor waived.
     pub journals_missing: Vec<ClusterName>,
-    /// Acts of the lost life that this ledger did not know as claimed: each is Indeterminate now, and a person should look at it before the release.
+    /// Journaled actions whose claims are missing from the backup. They are now Indeterminate, and an operator should review them before the release.
     pub unknown_acts: Vec<EntryId>,
-    /// How many they are; only the first are listed.
+    /// Total number of such actions. `unknown_acts` lists only the first ones.
     pub unknown_acts_total: u64,
 }

@@ -18,40 +18,36 @@ use std::collections::BTreeMap;
 pub const RULES_BYTES_MAX: usize = 16 << 10;
 const DAY_MS: i64 = 86_400_000;
 
-/// Everything that rules may look at. It is kept with the entry, so that other rules can be tried on what was asked.
+/// The input of the user's rules. It is stored with the entry, so that it can be replayed against other rules.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RuleQuestion {
-    /// Who asks.
     pub agent: AgentKind,
-    /// What is to be done.
     pub kind: RemediationKind,
-    /// To what.
     pub service: ServiceId,
-    /// Why.
     pub cause: Cause,
-    /// Graver of the agent's word and the coordinator's own.
+    /// The more severe of the agent's and the coordinator's assessments.
     pub severity: Severity,
-    /// Of the diagnosis, 0..1.
+    /// Confidence of the diagnosis, 0..1.
     pub confidence: f64,
-    /// Where the agent stands for this act.
+    /// The phase that applies to this action.
     pub phase: Phase,
-    /// When (coordinator's clock).
+    /// Coordinator time.
     pub at: Timestamp,
-    /// Pods that the act takes down at once.
+    /// Pods that the action takes down at once.
     pub cost_pods: u32,
-    /// Of the service, by the observer's last reading.
+    /// Tier of the service in the observer's last reading.
     pub tier: u8,
     /// Pods that are ready.
     pub ready: u32,
-    /// Pods that are wanted.
+    /// Desired number of pods.
     pub desired: u32,
     /// Services that call it, directly or not.
     pub dependants: u32,
-    /// Namespaces that its failure touches.
+    /// Namespaces that its failure affects.
     pub namespaces_touched: u32,
-    /// Somebody else's rollout is in progress.
+    /// True during a rollout that Picket did not start.
     pub foreign_rollout: bool,
-    /// Its labels for rules.
+    /// The service's labels under `picket.dev/`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     /// What it would save, in US dollars a month.
@@ -115,16 +111,16 @@ impl RuleQuestion {
     }
 }
 
-/// What rules say of one question.
+/// The result of evaluating the user's rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RuleAnswer {
-    /// Version of the policy that they stand in.
+    /// Version of the policy that contains the rules.
     pub policy_version: u64,
-    /// Leave, and no error on the way to it.
+    /// True if the rules permit the action and no evaluation failed.
     pub allowed: bool,
     /// The rules that decided: those that forbid, or else those that permit; none when no rule permits.
     pub by: Vec<String>,
-    /// What went wrong in evaluating; any of it is a no.
+    /// Evaluation errors. Any error denies the action.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<String>,
 }
@@ -149,14 +145,13 @@ impl RuleAnswer {
     }
 }
 
-/// A question that was put, for the log.
+/// A rule evaluation as recorded in the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Ruled {
-    /// The question.
     pub question: RuleQuestion,
     /// The version of the policy that was in force.
     pub policy_version: u64,
-    /// What the rules said; `None` where that policy has none for the agent.
+    /// `None` if the policy has no rules for the agent.
     pub answer: Option<RuleAnswer>,
 }
 
@@ -166,7 +161,7 @@ mod tests {
     use crate::action::Remediation;
 
     #[test]
-    fn a_question_knows_its_hour_and_day() {
+    fn question_computes_hour_and_weekday() {
         let proposal = Proposal {
             id: "p".into(),
             agent: AgentKind::Sre,
@@ -186,6 +181,6 @@ mod tests {
         let at = Timestamp(1_795_827_843_000);
         let question = RuleQuestion::about(&proposal, Severity::Three, Phase::Assist, 1, None, at);
         assert_eq!((question.hour(), question.weekday(), question.is_reversible()), (1, 6, false));
-        assert_eq!((question.tier, question.dependants), (1, u32::MAX), "what is not known counts as grave");
+        assert_eq!((question.tier, question.dependants), (1, u32::MAX), "missing facts count as the worst case");
     }
 }

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The unit of exclusion. Several are taken in one sorted command. Written as text in JSON, so it can be a map's key.
+/// The unit of mutual exclusion. One command can lease several scopes, in sorted order. JSON represents a scope as a string, so it can be a map key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(with = "String")]
 #[serde(try_from = "String", into = "String")]
@@ -14,7 +14,7 @@ pub enum Scope {
     Namespace(ClusterName, String),
     /// A whole cluster (nodes): `cluster:CLUSTER`.
     Cluster(ClusterName),
-    /// Something outside (a repository, an account): `ext:SYSTEM/ID`.
+    /// An external resource, such as a repository or an account: `ext:SYSTEM/ID`.
     External(String, String),
 }
 
@@ -57,7 +57,7 @@ impl TryFrom<String> for Scope {
     }
 }
 
-/// A fencing token: `restore_epoch << 40 | counter`. Of one scope they only rise (I2).
+/// A fencing token: `restore_epoch << 40 | counter`. The tokens of a scope strictly increase (I2).
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct FencingToken(pub u64);

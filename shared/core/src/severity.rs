@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// 1 is worst. Ordered so that `max` is the *graver* of two.
+/// The severity of an incident, from 1 (worst) to 4.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(with = "u8")]
 #[serde(into = "u8", try_from = "u8")]
@@ -36,7 +36,7 @@ impl Severity {
 
     /// Returns the more severe of the two.
     #[must_use]
-    pub fn graver(self, other: Self) -> Self {
+    pub fn more_severe(self, other: Self) -> Self {
         if self.number() <= other.number() { self } else { other }
     }
 }
@@ -69,9 +69,9 @@ impl fmt::Display for Severity {
 
 /// Burn rate of the error budget from which a tier-1 service counts as down (Google SRE workbook,
 /// ch. 5: a rate of 14.4 uses 2 % of a month's budget in an hour).
-const BURN_DOWN: f64 = 14.0;
+const OUTAGE_BURN_RATE: f64 = 14.0;
 /// Number of degraded services from which an incident is at least Sev-2.
-const WIDE: usize = 3;
+const WIDESPREAD_SERVICES: usize = 3;
 
 /// Returns true if users notice the symptom, false if it is only a risk.
 #[must_use]
@@ -98,14 +98,14 @@ pub fn severity(symptoms: &[Symptom], services_degraded: usize, facts: Option<&S
     let impact = symptoms.iter().copied().any(has_impact);
     let tier = facts.map_or(1, |f| f.tier);
     let down =
-        facts.is_some_and(|f| (f.total > 0 && f.ready == 0) || (f.error_budget_burn.is_finite() && f.error_budget_burn >= BURN_DOWN));
+        facts.is_some_and(|f| (f.total > 0 && f.ready == 0) || (f.error_budget_burn.is_finite() && f.error_budget_burn >= OUTAGE_BURN_RATE));
     if !impact && !down {
         return Severity::Four;
     }
     match (tier, down) {
         (1, true) => Severity::One,
         (1, false) => Severity::Two,
-        _ if services_degraded >= WIDE => Severity::Two,
+        _ if services_degraded >= WIDESPREAD_SERVICES => Severity::Two,
         _ => Severity::Three,
     }
 }
@@ -132,8 +132,8 @@ mod tests {
     }
 
     #[test]
-    fn graver_is_the_lower_number() {
-        assert_eq!(Severity::Three.graver(Severity::Two), Severity::Two);
-        assert_eq!(Severity::One.graver(Severity::Four), Severity::One);
+    fn lower_number_is_more_severe() {
+        assert_eq!(Severity::Three.more_severe(Severity::Two), Severity::Two);
+        assert_eq!(Severity::One.more_severe(Severity::Four), Severity::One);
     }
 }

@@ -1,4 +1,4 @@
-//! Telemetry, normalised: what every stage after the gateway reads.
+//! Normalised telemetry, as every stage after the gateway reads it.
 
 use crate::ids::{ClusterName, ServiceId};
 use crate::time::Timestamp;
@@ -11,13 +11,10 @@ use std::sync::Arc;
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SignalKind {
-    /// Metric points.
     Metrics,
-    /// Spans.
     Traces,
-    /// Log records, Kubernetes events among them.
+    /// Includes Kubernetes events.
     Logs,
-    /// Network flows.
     Flows,
     /// Security events (Falco).
     Events,
@@ -42,13 +39,11 @@ impl SignalKind {
 pub struct SignalBatch {
     /// From the sender's credential, never from the payload.
     pub cluster: ClusterName,
-    /// The namespace that all of it is about; `_` when there is none.
+    /// `_` for signals without a namespace.
     pub namespace: String,
-    /// Of what kind all of it is.
     pub kind: SignalKind,
     /// True for recorded telemetry (`replay.>`): forces Observe.
     pub replay: bool,
-    /// The signals.
     pub signals: Vec<Signal>,
 }
 
@@ -143,20 +138,15 @@ impl From<BTreeMap<String, String>> for SharedAttributes {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Signal {
-    /// A metric point.
     Metric(MetricPoint),
-    /// A span.
     Span(Span),
-    /// A log record.
     Log(LogRecord),
-    /// A network flow.
     Flow(NetworkFlow),
-    /// A security event.
     Event(SecurityEvent),
 }
 
 impl Signal {
-    /// Where it comes from (for a flow: the client's side).
+    /// Returns the source of the signal. For a flow, this is the client.
     #[must_use]
     pub fn resource(&self) -> &Resource {
         match self {
@@ -184,7 +174,6 @@ impl Signal {
 /// One data point of a metric.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MetricPoint {
-    /// Its sender.
     pub resource: Resource,
     /// OpenTelemetry name, in the collector's spelling (`k8s.container.restarts`); the gateway maps the semantic conventions' other spelling to it.
     pub name: String,
@@ -195,15 +184,14 @@ pub struct MetricPoint {
     pub attributes: BTreeMap<String, String>,
     /// End of the interval it covers.
     pub at: Timestamp,
-    /// The measurement.
     pub value: MetricValue,
 }
 
-/// Whether a sum or histogram counts since its start or since the point before.
+/// Whether a sum or histogram counts from its start or from the previous point.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Temporality {
-    /// Since the point before.
+    /// Since the previous point.
     Delta,
     /// Since `start`.
     Cumulative,
@@ -213,23 +201,17 @@ pub enum Temporality {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum MetricValue {
-    /// A value as it was.
     Gauge {
-        /// The value.
         value: f64,
     },
-    /// A sum.
     Sum {
-        /// The sum.
         value: f64,
         /// True when it only rises (a counter).
         monotonic: bool,
-        /// What it counts since.
         temporality: Temporality,
-        /// Start of counting; a later start than before is a reset.
+        /// Start of counting. A later start than in the previous point indicates a reset.
         start: Timestamp,
     },
-    /// A distribution.
     Histogram {
         /// Upper bounds, ascending; `counts` has one more entry, the overflow.
         bounds: Vec<f64>,
@@ -239,24 +221,21 @@ pub enum MetricValue {
         sum: f64,
         /// Number of observations.
         count: u64,
-        /// What it counts since.
         temporality: Temporality,
         /// Start of counting.
         start: Timestamp,
     },
 }
 
-/// What side of a call a span shows.
+/// The role of a span in a call.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SpanKind {
-    /// The caller's.
     Client,
-    /// The callee's.
     Server,
     /// Sends a message.
     Producer,
-    /// Takes a message.
+    /// Receives a message.
     Consumer,
     /// Work inside a service.
     Internal,
@@ -265,7 +244,6 @@ pub enum SpanKind {
 /// A finished span.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Span {
-    /// Its sender.
     pub resource: Resource,
     /// Trace id, 32 hex digits.
     pub trace_id: String,
@@ -273,13 +251,10 @@ pub struct Span {
     pub span_id: String,
     /// The parent's span id; empty for a root.
     pub parent_span_id: String,
-    /// Operation.
+    /// Name of the operation.
     pub name: String,
-    /// Which side of a call.
     pub kind: SpanKind,
-    /// Start.
     pub start: Timestamp,
-    /// End.
     pub end: Timestamp,
     /// True when its status is an error.
     pub error: bool,
@@ -294,9 +269,7 @@ pub struct Span {
 /// A log record. Its body is data from outside and never an instruction.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogRecord {
-    /// Its sender.
     pub resource: Resource,
-    /// When.
     pub at: Timestamp,
     /// OpenTelemetry severity number, 1-24 (17 and above are errors); 0 when unset.
     pub severity: u8,
@@ -310,15 +283,14 @@ pub struct LogRecord {
 /// Bytes that went from one service to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NetworkFlow {
-    /// The client's side.
+    /// The client.
     pub resource: Resource,
-    /// The other side.
+    /// The server.
     pub peer: ServiceId,
-    /// When.
     pub at: Timestamp,
-    /// Bytes since the point before, or since `total_since`.
+    /// Bytes since the previous point, or since `total_since`.
     pub bytes: f64,
-    /// Since when `bytes` counts, where it is a running total.
+    /// Start of counting if `bytes` is cumulative.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_since: Option<Timestamp>,
 }
@@ -326,15 +298,14 @@ pub struct NetworkFlow {
 /// A finding of a runtime security sensor (Falco's JSON output).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SecurityEvent {
-    /// The workload it is about.
+    /// The affected workload.
     pub resource: Resource,
-    /// When.
     pub at: Timestamp,
     /// The rule's name.
     pub rule: String,
     /// Falco priority: Emergency … Debug.
     pub priority: String,
-    /// The sentence it printed.
+    /// The sensor's message.
     pub output: String,
     /// `output_fields`, as text.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -6,8 +6,7 @@ use std::fmt;
 
 /// A point in time: milliseconds since the Unix epoch.
 ///
-/// Which clock it was read from is said where it is used: event time (telemetry) or the coordinator's replicated clock
-/// (everything that safety depends on).
+/// Each use documents its clock: event time for telemetry, or the coordinator's replicated clock for everything that safety depends on.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Timestamp(pub i64);

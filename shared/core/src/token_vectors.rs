@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_token_is_found_whatever_its_length() {
+    fn nearest_token_ignores_vector_length() {
         let (asked, told) = (of(&[vec![3.0, 0.0], vec![0.0, -0.5]]), of(&[vec![0.0, 9.0], vec![0.6, 0.8], vec![1e-3, 0.0]]));
         let near = asked.nearest_in(&told);
         assert!((near[0] - 1.0).abs() < 1e-2 && near[1].abs() < 1e-2, "{near:?}");
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_direction_is_left_out_and_no_more_than_the_bound_is_kept() {
+    fn push_ignores_invalid_and_excess_vectors() {
         let mut some = TokenVectors::new(2);
         for vector in [&[0.0, 0.0][..], &[f32::NAN, 1.0], &[f32::INFINITY, 1.0], &[1.0], &[1.0; 3]] {
             some.push(7, vector);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn torn_bytes_are_nothing() {
+    fn rejects_malformed_bytes() {
         let bytes = of(&[vec![1.0, 2.0, 3.0], vec![3.0, 2.0, 1.0]]).to_bytes();
         assert!((0..bytes.len()).all(|end| TokenVectors::from_bytes(&bytes[..end]).is_none()));
         let longer = [&bytes[..], &[0]].concat();
@@ -175,7 +175,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_come_back_and_cosines_stay(vectors in prop::collection::vec(prop::collection::vec(-1.0_f32..1.0, 48), 2..8)) {
+        fn bytes_round_trip_and_cosines_stay_accurate(vectors in prop::collection::vec(prop::collection::vec(-1.0_f32..1.0, 48), 2..8)) {
             let all = of(&vectors);
             prop_assert_eq!(TokenVectors::from_bytes(&all.to_bytes()), Some(all));
             let (a, b) = (of(&vectors[..1]), of(&vectors[1..2]));

@@ -2,7 +2,7 @@
 //! evaluated after every episode.
 
 use picket_core::episodes::EpisodeGroups;
-use picket_core::phase::{GateRule, MISTAKE};
+use picket_core::phase::{GateRule, ERROR_PROBABILITY};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
@@ -40,7 +40,7 @@ fn is_promoted(days: &Days, accuracy: f64, episodes: u32, rule: &GateRule, rng: 
         // day.
         if place == 4 {
             groups.end_days_before(day + 1);
-            if n + 1 >= rule.episodes_min && groups.refute_at_most(rule.accuracy_threshold, MISTAKE) {
+            if n + 1 >= rule.episodes_min && groups.refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY) {
                 return true;
             }
         }
@@ -55,11 +55,11 @@ fn share(days: &Days, accuracy: f64, episodes: u32) -> f64 {
 }
 
 #[test]
-fn an_agent_at_the_threshold_is_rarely_promoted_however_often_one_looks() {
+fn agent_at_threshold_is_rarely_promoted() {
     for (name, days) in [("independent", Days::Independent), ("of one cause", Days::OfOneCause), ("mostly alike", Days::MostlyAlike)] {
         let promoted = share(&days, GateRule::default().accuracy_threshold, 1500);
         println!("{name}: promoted in {:.2} % of {RUNS} runs of 1,500 episodes", promoted * 100.0);
-        assert!(promoted <= MISTAKE + SAMPLING_ERROR, "{name}: {promoted}");
+        assert!(promoted <= ERROR_PROBABILITY + SAMPLING_ERROR, "{name}: {promoted}");
     }
 }
 
@@ -71,7 +71,7 @@ fn a_good_agent_is_promoted_soon() {
 }
 
 #[test]
-fn taken_one_by_one_episodes_that_fall_together_would_promote_too_often() {
+fn ungrouped_correlated_episodes_promote_too_often() {
     // Shows that grouping is necessary, and that these runs would notice if it were missing.
     let (rule, mut rng) = (GateRule::default(), ChaCha8Rng::seed_from_u64(SEED));
     let mut promoted = 0;
@@ -83,7 +83,7 @@ fn taken_one_by_one_episodes_that_fall_together_would_promote_too_often() {
             } else {
                 wrong += 5
             }
-            day >= 20 && EpisodeGroups::of_one(right, wrong).refute_at_most(rule.accuracy_threshold, MISTAKE)
+            day >= 20 && EpisodeGroups::of_one(right, wrong).refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY)
         }));
     }
     assert!(promoted > 150, "{promoted} of 1000");

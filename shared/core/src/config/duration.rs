@@ -1,4 +1,4 @@
-//! Durations as people write them.
+//! Durations with a unit, such as `30s`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -57,7 +57,7 @@ impl TryFrom<String> for Span {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let bad = || format!("`{text}` is not a length of time: write a whole number and ms, s, m, h or d, as in `30s`");
+        let bad = || format!("`{text}` is not a duration: use an integer followed by ms, s, m, h or d, as in `30s`");
         let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
         let (number, unit) = text.split_at(digits);
         let number: i64 = number.parse().map_err(|_| bad())?;
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_read_and_print() {
+    fn parses_and_formats_durations() {
         for (text, ms) in [("250ms", 250), ("30s", 30_000), ("15m", 900_000), ("2h", 7_200_000), ("7d", 604_800_000)] {
             let span = Span::try_from(text.to_owned()).unwrap();
             assert_eq!((span.ms(), span.to_string().as_str()), (ms, text));

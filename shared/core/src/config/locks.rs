@@ -5,21 +5,21 @@ use super::validate::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Locks beside the ledger's leases.
+/// Settings for leases and the optional outer lock.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct DistributedLocks {
-    /// `raft` (the ledger's own), or `etcd` or `redis` as an outer lock as well.
+    /// `raft` uses only the ledger's leases. `etcd` or `redis` adds an outer lock.
     pub provider: LockProvider,
     /// Lifetime of a lease and of an outer lock, 1 to 3600 s.
     pub ttl_seconds: u32,
-    /// What every outer lock's key begins with, without a slash at its end.
+    /// Prefix of all outer lock keys, without a trailing slash.
     pub key_prefix: String,
-    /// Deadline of one call of the outer lock, whatever number of servers it asks.
+    /// Total timeout of one outer lock call, across all servers that it tries.
     pub call_timeout: Span,
-    /// Where etcd is.
+    /// Connection to etcd.
     pub etcd: EtcdServers,
-    /// Where Redis is.
+    /// Connection to Redis.
     pub redis: RedisServer,
 }
 
@@ -36,25 +36,25 @@ impl Default for DistributedLocks {
     }
 }
 
-/// Who holds locks beside the ledger.
+/// The system that provides locks.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LockProvider {
-    /// The ledger alone.
+    /// Only the ledger's leases.
     Raft,
-    /// etcd as well.
+    /// The ledger's leases and an etcd lock.
     Etcd,
-    /// Redis as well.
+    /// The ledger's leases and a Redis lock.
     Redis,
 }
 
-/// Where etcd is.
+/// Connection to etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct EtcdServers {
-    /// Members of one cluster, `http://HOST:PORT` or `https://HOST:PORT`; the next is asked when one does not answer.
+    /// Members of one etcd cluster, as `http://HOST:PORT` or `https://HOST:PORT`. If one does not respond, Picket tries the next.
     pub endpoints: Vec<String>,
-    /// How picket shows who it is.
+    /// Credentials and TLS settings.
     pub access: ServerAccess,
 }
 
@@ -64,13 +64,13 @@ impl Default for EtcdServers {
     }
 }
 
-/// Where Redis is.
+/// Connection to Redis.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RedisServer {
     /// `redis://HOST:PORT/DATABASE`, or `rediss://` for TLS.
     pub url: String,
-    /// How picket shows who it is.
+    /// Credentials and TLS settings.
     pub access: ServerAccess,
 }
 
@@ -80,19 +80,19 @@ impl Default for RedisServer {
     }
 }
 
-/// How picket shows a lock server who it is. Secrets are files: they are never in the configuration itself.
+/// Credentials and TLS settings for a lock server. Secrets are read from files, never from the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ServerAccess {
-    /// Account; empty for none.
+    /// User name; empty for none.
     pub username: String,
-    /// File with its password; empty for none.
+    /// File that contains the password; empty for none.
     pub password_file: String,
-    /// PEM file of the server's CA; empty for the system's.
+    /// PEM file of the server's CA; empty to use the system trust store.
     pub ca_file: String,
-    /// PEM file of the certificate that picket shows; empty for none.
+    /// PEM file of the client certificate; empty for none.
     pub client_cert_file: String,
-    /// PEM file of its key.
+    /// PEM file of the client certificate's private key.
     pub client_key_file: String,
 }
 
@@ -122,22 +122,22 @@ impl DistributedLocks {
             "must be 1 to 200 letters, digits and / - . _ : without a slash at the end",
         );
         must((100..=10_000).contains(&self.call_timeout.ms()), "call_timeout", "must be between 100ms and 10s");
-        let etcd_ok = |url: &String| place(url, &["http://", "https://"]).is_some_and(|place| !place.trim_end_matches('/').contains('/'));
+        let etcd_ok = |url: &String| strip_scheme(url, &["http://", "https://"]).is_some_and(|place| !place.trim_end_matches('/').contains('/'));
         must(!self.etcd.endpoints.is_empty(), "etcd.endpoints", "name at least one http://HOST:PORT or https://HOST:PORT");
         must(
             self.etcd.endpoints.iter().all(etcd_ok),
             "etcd.endpoints",
-            "must be http://HOST:PORT or https://HOST:PORT; an account belongs in etcd.access",
+            "must be http://HOST:PORT or https://HOST:PORT; put credentials in etcd.access",
         );
         must(
             self.etcd.access.username.is_empty() == self.etcd.access.password_file.is_empty(),
             "etcd.access.username",
-            "needs password_file, and the other way round",
+            "must be set together with password_file",
         );
         must(
-            place(&self.redis.url, &["redis://", "rediss://"]).is_some(),
+            strip_scheme(&self.redis.url, &["redis://", "rediss://"]).is_some(),
             "redis.url",
-            "must be redis://HOST:PORT/DATABASE or rediss://HOST:PORT/DATABASE; an account belongs in redis.access",
+            "must be redis://HOST:PORT/DATABASE or rediss://HOST:PORT/DATABASE; put credentials in redis.access",
         );
         must(
             self.redis.access.username.is_empty() || !self.redis.access.password_file.is_empty(),
@@ -148,7 +148,7 @@ impl DistributedLocks {
             must(
                 access.client_cert_file.is_empty() == access.client_key_file.is_empty(),
                 &format!("{key}.client_cert_file"),
-                "needs client_key_file, and the other way round",
+                "must be set together with client_key_file",
             );
         }
     }
@@ -156,7 +156,7 @@ impl DistributedLocks {
 
 /// Returns what follows one of these schemes. `None` if the host is missing or the URL contains an
 /// account, because a password in a URL ends up in logs.
-fn place<'a>(url: &'a str, schemes: &[&str]) -> Option<&'a str> {
+fn strip_scheme<'a>(url: &'a str, schemes: &[&str]) -> Option<&'a str> {
     let rest = schemes.iter().find_map(|scheme| url.strip_prefix(scheme))?;
     let plain = !rest.is_empty() && !rest.starts_with('/') && rest.bytes().all(|b| b.is_ascii_graphic() && b != b'@');
     plain.then_some(rest)
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused_by_key() {
+    fn reports_invalid_values_by_key() {
         let good = DistributedLocks::default();
         assert_eq!(keys(&good), Vec::<String>::new());
         let with = |change: fn(&mut DistributedLocks)| {

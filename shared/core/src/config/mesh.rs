@@ -1,4 +1,4 @@
-//! Where the parts of the mesh find each other.
+//! Addresses and credentials of the mesh's components.
 
 use super::Span;
 use crate::ids::AgentKind;
@@ -6,33 +6,33 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Addresses, folders and credentials' files. Secrets are never in the configuration itself.
+/// Addresses, directories and credential files. The configuration itself contains no secrets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Mesh {
     /// Folder with `ca.pem`, one certificate and key per role, and the permit key (`picket pki init`).
     pub pki_dir: String,
-    /// Folder for what must survive a restart: Raft log, journal, audit log.
+    /// Directory for persistent data: Raft log, journal and audit log.
     pub data_dir: String,
-    /// The telemetry bus.
+    /// URL of the NATS server that carries telemetry.
     pub nats_url: String,
     /// Coordinator nodes: id to `host:port`.
     pub coordinators: BTreeMap<u64, String>,
-    /// Where the gateway takes OTLP/gRPC.
+    /// Address on which the gateway listens for OTLP/gRPC.
     pub otlp_grpc_listen: String,
-    /// Where the gateway takes OTLP/HTTP and webhooks.
+    /// Address on which the gateway listens for OTLP/HTTP and webhooks.
     pub otlp_http_listen: String,
-    /// Where the dashboard is served.
+    /// Address on which the dashboard listens.
     pub dashboard_listen: String,
-    /// `NAME:PORT` by which the page may be asked for beside loopback (a published container port). It has no sign-in yet.
+    /// Hosts (`NAME:PORT`) that the dashboard accepts in addition to loopback, such as a published container port. The dashboard has no sign-in.
     pub dashboard_hosts: Vec<String>,
-    /// Where pages go (HTTP POST); empty for the log alone.
+    /// URL that receives pages by HTTP POST. If empty, pages are only logged.
     pub page_url: String,
-    /// Between two looks at the baselines.
+    /// Interval between checks of the baselines.
     pub look_interval: Span,
-    /// The agents that run. One that is named here and silent is reported as a part that does not work.
+    /// The agents that are expected to run. A listed agent that sends no reports is shown as unhealthy.
     pub agents: Vec<AgentKind>,
-    /// The clusters that are tended.
+    /// The clusters that Picket manages.
     pub clusters: Vec<Cluster>,
 }
 
@@ -59,45 +59,43 @@ impl Default for Mesh {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Cluster {
-    /// Its name in subjects, scopes and certificates.
+    /// Name of the cluster in bus subjects, scopes and certificates.
     pub name: String,
-    /// Its Kubernetes API.
+    /// URL of the Kubernetes API server.
     pub api_url: String,
-    /// PEM file of the API's CA; empty for the system's.
+    /// PEM file of the API server's CA; empty to use the system trust store.
     pub api_ca_file: String,
     /// File with the observer's bearer token.
     pub read_token_file: String,
-    /// The observer reads by this file of kubectl instead of `api_url` and `read_token_file`; with `context` alone, by $KUBECONFIG or
-    /// ~/.kube/config.
+    /// Kubeconfig file that the observer uses instead of `api_url` and `read_token_file`. If only `context` is set, it uses $KUBECONFIG or ~/.kube/config.
     pub kubeconfig: String,
-    /// Which context of it; empty for the current one.
+    /// Kubeconfig context; empty for the current one.
     pub context: String,
     /// Namespaces that the observer and the actuator may read; empty for all.
     pub namespaces: Vec<String>,
     /// File with the actuator's bearer token.
     pub write_token_file: String,
-    /// File with the token that its telemetry is sent with.
+    /// File with the token that authenticates this cluster's telemetry.
     pub ingest_token_file: String,
-    /// Its Prometheus, or another server of the same query API, which the observer reads (docs/prometheus.md); empty for none.
+    /// URL of a Prometheus-compatible server that the observer queries (docs/prometheus.md); empty for none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_url: String,
-    /// File with the bearer token for it; empty for none.
+    /// File with the bearer token for Prometheus; empty for none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_token_file: String,
-    /// Label matchers that choose this cluster's series there, such as `cluster="east"`; empty for all.
+    /// Label matchers that select this cluster's series in Prometheus, such as `cluster="east"`; empty for all.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_matchers: String,
-    /// For its actuator: file that says which namespaces are changed by commits, and where (docs/gitops.md); empty for none.
+    /// File that maps namespaces to the git repositories through which the actuator changes them (docs/gitops.md); empty for none.
     pub gitops_file: String,
-    /// For its actuator and its observer: file that says which of its services run on AWS or Azure instead (docs/clouds.md), each with its
-    /// own credentials in it; empty for none.
+    /// File that lists the services that run on AWS or Azure, with separate credentials for the observer and the actuator (docs/clouds.md); empty for none.
     pub clouds_file: String,
     /// True for a simulated cluster: its actuator honours permits of the demonstration CA.
     pub simulated: bool,
 }
 
 impl Cluster {
-    /// Whether its observer has the credentials that `kubectl` uses.
+    /// Returns true if the observer takes its credentials from a kubeconfig.
     #[must_use]
     pub fn has_kubeconfig(&self) -> bool {
         !self.kubeconfig.is_empty() || !self.context.is_empty()

@@ -35,38 +35,38 @@ macro_rules! section {
 }
 
 section! {
-    /// The whole file.
+    /// The configuration file.
     Config {
-        /// Where telemetry comes from.
+        /// Telemetry sources.
         observability: Observability = Observability::default(),
-        /// What counts as unusual.
+        /// Anomaly detection.
         detection: Detection = Detection::default(),
-        /// How causes are found.
+        /// Diagnosis of incidents.
         diagnostics: Diagnostics = Diagnostics::default(),
-        /// What may be done.
+        /// Limits on actions.
         safety: Safety = Safety::default(),
-        /// Who may do it, and when.
+        /// Autonomy, approvals and locks.
         orchestration: Orchestration = Orchestration::default(),
         /// The telemetry gateway.
         gateway: Gateway = Gateway::default(),
-        /// How long permits, evidence and facts are good for.
+        /// Timeouts and lifetimes of permits, evidence and facts.
         timing: Timing = Timing::default(),
         /// Where decisions and incidents are kept, and for how long.
         store: StoreSettings = StoreSettings::default(),
-        /// Where the parts of the mesh find each other.
+        /// Addresses and credentials of the mesh's components.
         mesh: Mesh = Mesh::default(),
     }
 }
 
 section! {
-    /// Where telemetry comes from.
+    /// Telemetry sources.
     Observability {
         /// The collector that forwards OTLP to the gateway, `host:port`.
         otel_endpoint: String = "127.0.0.1:4317".to_owned(),
         /// `off` or `network_flow`. Picket has no eBPF probe: OBI or Beyla must send the network flows.
         #[serde(skip_serializing_if = "Option::is_none")]
         ebpf_probe_depth: Option<ProbeDepth> = None,
-        /// How often the service graph is published; an edge is forgotten after twenty of these.
+        /// How often the service graph is published. An edge expires after twenty intervals without a call.
         dependency_graph_refresh_interval: Span = Span::from_s(30),
     }
 }
@@ -82,49 +82,48 @@ pub enum ProbeDepth {
 }
 
 section! {
-    /// What counts as unusual.
+    /// Anomaly detection.
     Detection {
         /// Time constant of the fast baseline.
         baseline_window: Span = Span::from_s(15 * 60),
         /// Distance from the baseline that counts as a breach, in standard deviations.
         anomaly_threshold_sigma: f64 = 3.0,
-        /// Share of quiet points that the Isolation Forest flags, 0..0.5.
+        /// Share of normal points that the Isolation Forest flags, 0..0.5.
         isolation_forest_contamination: f64 = 0.05,
-        /// Time measured without a request after which a workload is idle, and three times its longest pause between two requests
-        /// (docs/savings.md).
+        /// Observed time without requests after which a workload counts as idle. The time must also reach three times the workload's longest earlier pause (docs/savings.md).
         idle_window: Span = Span::from_s(14 * 86_400),
-        /// What belongs together.
+        /// Grouping of anomalies into incidents.
         correlation_engine: CorrelationEngine = CorrelationEngine::default(),
     }
 }
 
 section! {
-    /// What belongs together.
+    /// Grouping of anomalies into incidents.
     CorrelationEngine {
-        /// Anomalies of one cause within this are one incident.
+        /// Anomalies with the same cause within this window form one incident.
         deduplication_window: Span = Span::from_s(120),
-        /// Open incidents of one service; more are merged.
+        /// Maximum number of open incidents per service. Further ones are merged.
         max_incidents_per_service: u32 = 5,
     }
 }
 
 section! {
-    /// How causes are found.
+    /// Diagnosis of incidents.
     Diagnostics {
-        /// Who reasons: `evidence` (built in), `anthropic`, `openai`.
+        /// The reasoner: `evidence` (built in), `anthropic` or `openai`.
         llm_provider: ReasonerProvider = ReasonerProvider::Evidence,
         /// The provider's model.
         model: String = String::new(),
-        /// Retrieval.
+        /// Retrieval of runbooks and post-mortems.
         rag: Rag = Rag::default(),
-        /// Checks on an answer.
+        /// Validation of diagnoses.
         validation: Validation = Validation::default(),
-        /// Where models are and what they may cost.
+        /// Model endpoints and spending caps.
         models: Models = Models::default(),
     }
 }
 
-/// Who reasons.
+/// The reasoner that diagnoses incidents.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ReasonerProvider {
@@ -139,20 +138,20 @@ pub enum ReasonerProvider {
 section! {
     /// Retrieval over runbooks and post-mortems.
     Rag {
-        /// Where vectors live: `memory` or `pgvector`.
+        /// Vector store: `memory` or `pgvector`.
         vector_db: VectorDb = VectorDb::Memory,
-        /// Passages per incident.
+        /// Number of passages retrieved per incident.
         top_k_retrieval: u32 = 5,
         /// How passages are shortened: `none`, `extractive` or `llmlingua`.
         context_compression: Compression = Compression::None,
         /// Length that passages are shortened to, in tokens.
         target_tokens: u32 = 800,
-        /// Directory of a cross-encoder that reads the best passages again (`config.json`, `tokenizer.json`, `model.safetensors`); empty: none.
+        /// Directory of a cross-encoder that reranks the best passages (`config.json`, `tokenizer.json`, `model.safetensors`); empty for none.
         cross_encoder: String = String::new(),
     }
 }
 
-/// Where vectors live.
+/// The vector store.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum VectorDb {
@@ -166,20 +165,20 @@ pub enum VectorDb {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Compression {
-    /// Not at all.
+    /// Keeps passages unchanged.
     None,
-    /// By choosing sentences.
+    /// Selects sentences.
     Extractive,
-    /// By a token model.
+    /// Selects tokens with a model.
     Llmlingua,
 }
 
 section! {
-    /// Checks on an answer.
+    /// Validation of diagnoses.
     Validation {
-        /// A second model that is asked without seeing the first's answer; empty for the structural checks alone.
+        /// A second model that answers independently of the first. If empty, only the structural checks run.
         second_opinion_model: String = String::new(),
-        /// Whose API it is asked by; left out, its name tells: `claude…` is Anthropic's, everything else OpenAI's or compatible.
+        /// Provider of the second model. By default, names that start with `claude` use Anthropic's API and all others an OpenAI-compatible one.
         second_opinion_provider: Option<ReasonerProvider> = None,
         /// Confidence below which picket abstains, 0..1.
         min_confidence_score: f64 = 0.85,
@@ -187,48 +186,48 @@ section! {
 }
 
 section! {
-    /// What may be done.
+    /// Limits on actions.
     Safety {
-        /// Bounds.
+        /// Disruption limits.
         policies: Policies = Policies::default(),
-        /// How acts are carried out.
+        /// How actions are carried out.
         remediation: RemediationRules = RemediationRules::default(),
-        /// What is changed only with a person's approval.
+        /// Workloads that are changed only with approval.
         protected: Protected = Protected::default(),
     }
 }
 
 section! {
-    /// Bounds on acts.
+    /// Disruption limits.
     Policies {
         /// Share of a fleet that may be disrupted at once, above 0 and at most 0.25.
         max_fleet_restart_ratio: f64 = 0.10,
-        /// Minutes without a second act of a kind on a service.
+        /// Minimum number of minutes between two actions of the same kind on one service.
         cooldown_window_minutes: u32 = 5,
-        /// Farthest reach of a failed act.
+        /// How far the effects of a failed action may reach.
         blast_radius_limit: BlastRadius = BlastRadius::ServiceNamespace,
     }
 }
 
 section! {
-    /// How acts are carried out.
+    /// How actions are carried out.
     RemediationRules {
-        /// Must be true: nothing happens twice (I6).
+        /// Must be true: each action takes effect at most once (I6).
         idempotency: bool = true,
-        /// How a change is made where direct writes are not allowed: by a commit, in namespaces whose `gitops_file` says `route: fallback`.
+        /// The GitOps controller that delivers a change as a commit if direct writes are forbidden. Applies to namespaces with `route: fallback` in `gitops_file`.
         gitops_fallback: GitOps = GitOps::None,
-        /// How long the observer watches after an act.
+        /// How long the observer monitors a service after an action.
         post_action_monitor_window: Span = Span::from_s(600),
-        /// Must be true: what regressed is undone (I10).
+        /// Must be true: an action that causes a regression is undone (I10).
         auto_rollback_on_degradation: bool = true,
     }
 }
 
-/// How a change is made where direct writes are not allowed.
+/// The GitOps controller to use if direct writes are forbidden.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum GitOps {
-    /// Not at all.
+    /// No fallback.
     None,
     /// Argo CD.
     Argocd,
@@ -237,42 +236,41 @@ pub enum GitOps {
 }
 
 section! {
-    /// Who may act, and when.
+    /// Autonomy, approvals and locks.
     Orchestration {
-        /// Earned autonomy.
+        /// Promotion of agents to higher phases.
         phased_rollout: PhasedRollout = PhasedRollout::default(),
-        /// People.
+        /// Chat, paging and approvals.
         chatops: ChatOps = ChatOps::default(),
-        /// Locks.
+        /// Leases and the optional outer lock.
         distributed_locks: DistributedLocks = DistributedLocks::default(),
     }
 }
 
 section! {
-    /// Earned autonomy.
+    /// Promotion of agents to higher phases.
     PhasedRollout {
         /// Upper limit on the phase of all agents: `observe`, `assist` or `autonomous`. Without it, agents act in the phase that they
         /// have earned.
         #[serde(skip_serializing_if = "Option::is_none")]
         current_phase: Option<Phase> = None,
-        /// Accuracy that the gate asks for, 0..1.
+        /// Accuracy required for a promotion, 0..1.
         accuracy_threshold: f64 = 0.92,
-        /// Violations that are allowed: 0.
+        /// Number of invariant violations tolerated for a promotion. Must be 0.
         violation_limit: u32 = 0,
     }
 }
 
 section! {
-    /// People.
+    /// Chat, paging and approvals.
     ChatOps {
-        /// For the dashboard: file with the channels of chat and paging, who is who in them, and where their secrets are (docs/chatops.md); empty
-        /// for none.
+        /// File from which the dashboard reads the chat and paging channels, their users and the locations of their secrets (docs/chatops.md); empty for none.
         channels_file: String = String::new(),
-        /// Incoming webhook, of a channel without buttons; empty for none. `${NAME}` is taken from the environment.
+        /// Slack incoming webhook for messages without buttons; empty for none. `${NAME}` expands to an environment variable.
         slack_webhook: String = String::new(),
-        /// Severities that always need a person; must hold 1 and 2 (I7).
+        /// Severities that always need approval. Must include 1 and 2 (I7).
         approval_required_for_severity: Vec<u8> = vec![1, 2],
-        /// Of those, the severities that need two different people.
+        /// Severities for which an approval needs two different people.
         two_persons_for_severity: Vec<u8> = Vec::new(),
     }
 }
@@ -280,12 +278,11 @@ section! {
 section! {
     /// Where decisions and incidents are kept, and for how long (docs/store.md). The dashboard uses these keys.
     StoreSettings {
-        /// PostgreSQL, `postgresql://USER@HOST/DATABASE`. Without it, the variable `DATABASE_URL` counts, and without that a SQLite file in
-        /// `mesh.data_dir`.
+        /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to the variable `DATABASE_URL`, or else to a SQLite file in `mesh.data_dir`.
         url: String = String::new(),
         /// File with the password for `url`.
         password_file: String = String::new(),
-        /// CA of the server at `url`, PEM; empty for the system's.
+        /// PEM file of the database server's CA; empty to use the system trust store.
         ca_file: String = String::new(),
         /// How long decisions are kept, 1d to 3650d.
         keep_decisions: Span = Span::from_s(400 * 86_400),
@@ -297,9 +294,9 @@ section! {
 section! {
     /// The telemetry gateway.
     Gateway {
-        /// Largest body that it takes, after decompression.
+        /// Maximum size of a request body after decompression.
         body_max_bytes: u64 = 8 << 20,
-        /// Batches that it buffers while the bus is away.
+        /// Maximum number of batches buffered while the bus is unavailable.
         buffer_batches_max: u32 = 4096,
     }
 }

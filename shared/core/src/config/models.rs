@@ -7,23 +7,23 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Where models are, how long they may take and what they may cost.
+/// Endpoints, timeout and spending caps of language models.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Models {
-    /// From asking to the last word on an incident, both models together; at most 30s.
+    /// Total time allowed for both models to answer about one incident; at most 30s.
     pub deadline: Span,
-    /// Tokens that one answer may have, those that the model thinks with included.
+    /// Maximum number of tokens per answer, including reasoning tokens.
     pub max_output_tokens: u32,
-    /// Most that one agent's models may cost in any hour, in US dollars.
+    /// Spending cap per agent in any hour, in US dollars.
     pub hour_cap_usd: f64,
-    /// Most that one incident's models may cost, in US dollars.
+    /// Spending cap per incident, in US dollars.
     pub incident_cap_usd: f64,
-    /// Price by model; a name that ends in `*` stands for all that begin so. A model that is neither here nor known is taken to be dear.
+    /// Prices by model name. A trailing `*` matches any suffix. A model without a configured or built-in price is assumed to be expensive.
     pub prices: BTreeMap<String, ModelPrice>,
-    /// Where Anthropic's API is.
+    /// Connection to Anthropic's API.
     pub anthropic: ModelServer,
-    /// Where OpenAI's API is, or a server compatible with it.
+    /// Connection to OpenAI's API or a compatible server.
     pub openai: ModelServer,
 }
 
@@ -48,24 +48,23 @@ const OPENAI: &str = "https://api.openai.com/v1";
 #[derive(Copy, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ModelPrice {
-    /// Tokens that it reads.
+    /// Price of a million input tokens, in US dollars.
     pub input_usd_per_million: f64,
-    /// Tokens that it writes.
+    /// Price of a million output tokens, in US dollars.
     pub output_usd_per_million: f64,
 }
 
-/// Where a provider's API is and how picket shows who it is.
+/// Address and credentials of a provider's API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ModelServer {
-    /// Up to and with the version: `https://HOST/v1`. Empty: the provider's own.
+    /// Base URL including the version, `https://HOST/v1`; empty for the provider's public API.
     pub base_url: String,
-    /// Environment variable that holds the key; empty for none but at the provider's own address: there `ANTHROPIC_API_KEY` or
-    /// `OPENAI_API_KEY`.
+    /// Environment variable that contains the API key. Defaults to `ANTHROPIC_API_KEY` or `OPENAI_API_KEY` for the provider's public API, and to no key for other servers.
     pub api_key_env: String,
-    /// File that holds the key, before the variable; empty for none.
+    /// File that contains the API key; empty for none. It takes precedence over the variable.
     pub api_key_file: String,
-    /// PEM file of the server's CA; empty for the system's.
+    /// PEM file of the server's CA; empty to use the system trust store.
     pub ca_file: String,
 }
 
@@ -157,14 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn the_name_tells_whose_model_it_is() {
+    fn infers_provider_from_model_name() {
         assert_eq!(provider_of("claude-3-5-sonnet"), ReasonerProvider::Anthropic);
         assert_eq!(provider_of("gpt-4o"), ReasonerProvider::Openai);
         assert_eq!(provider_of("qwen3:8b"), ReasonerProvider::Openai);
     }
 
     #[test]
-    fn a_server_elsewhere_needs_no_key_unless_it_is_named() {
+    fn custom_server_needs_no_key_by_default() {
         let (own, provider) = (ModelServer::default(), ReasonerProvider::Openai);
         assert_eq!((own.address(provider), own.key_variable(provider)), (OPENAI, "OPENAI_API_KEY"));
         assert_eq!(own.key_variable(ReasonerProvider::Anthropic), "ANTHROPIC_API_KEY");

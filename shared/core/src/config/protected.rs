@@ -4,8 +4,7 @@ use crate::pattern::matches;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What the cluster depends on, by name. `*` stands for any text. What the cluster's objects show to be protected is so beside these:
-/// critical priority classes, and whatever stands behind the cluster's DNS, a webhook configuration or an APIService.
+/// Name patterns of workloads that the cluster depends on. `*` matches any text. Workloads with a critical priority class, and those that serve cluster DNS, a webhook or an APIService, are protected regardless of these lists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Protected {
@@ -96,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_cluster_runs_on_is_protected_without_any_configuration() {
+    fn protects_cluster_infrastructure_by_default() {
         let protected = Protected::default();
         for namespace in ["kube-system", "kube-public", "openshift", "openshift-dns", "gke-managed-system"] {
             assert!(protected.is_system(namespace), "{namespace}");
@@ -105,6 +104,6 @@ mod tests {
             assert!(protected.is_component([name]), "{name}");
         }
         assert!(!protected.is_system("shop") && !protected.is_component(["cart", "forensics", "gateway"]));
-        assert!(protected.is_component(["edge", "traefik"]), "a label tells where the name does not");
+        assert!(protected.is_component(["edge", "traefik"]), "a matching label is enough");
     }
 }

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_lists_the_keys_as_they_are() {
+    fn reference_page_is_up_to_date() {
         let page = include_str!("../../../../docs/configuration-reference.md");
         assert!(page == reference(), "run `picket config reference > docs/configuration-reference.md`");
         for key in ["store.url", "mesh.clusters[].name", "safety.policies.max_fleet_restart_ratio"] {

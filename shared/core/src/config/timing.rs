@@ -5,23 +5,23 @@ use super::validate::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How long permits, evidence and facts are good for, on the coordinator's clock.
+/// Timeouts and lifetimes of permits, evidence and facts, measured on the coordinator's clock.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Timing {
-    /// From permit to claim.
+    /// Time within which a permit must be claimed.
     pub permit_ttl: Span,
-    /// From claim to report.
+    /// Time within which a claimed action must be reported.
     pub act_deadline: Span,
-    /// Age of evidence up to which an act may be claimed.
+    /// Maximum age of the evidence when an action is claimed.
     pub evidence_ttl: Span,
-    /// How long an approval is waited for.
+    /// How long an action waits for approval.
     pub approval_ttl: Span,
-    /// From approval to the agent's refresh.
+    /// Time within which the agent must refresh its evidence after an approval.
     pub refresh_ttl: Span,
-    /// Age of facts up to which an act may be claimed.
+    /// Maximum age of the facts when an action is claimed.
     pub facts_ttl: Span,
-    /// How long a cluster must have been watched without a gap before anything is done there.
+    /// How long a cluster must be observed without interruption before Picket acts on it.
     pub warmup: Span,
     /// How long a proposal waits for its scope.
     pub queue_ttl: Span,
@@ -29,19 +29,19 @@ pub struct Timing {
     pub sync_ttl: Span,
     /// How often the observer posts facts.
     pub facts_period: Span,
-    /// One write's timeout (w).
+    /// Timeout of one write (w).
     pub write_timeout: Span,
     /// Largest jump of the replicated clock at a leader change (ε).
     pub clock_jump: Span,
-    /// Drift of any two clocks (ρ), 0..1.
+    /// Maximum relative drift between any two clocks (ρ), 0..1.
     pub clock_drift: f64,
-    /// One election.
+    /// Expected duration of a leader election.
     pub election: Span,
     /// Longest delay of a message.
     pub message_delay: Span,
-    /// How often the coordinator is backed up (`picket backup`), at the least.
+    /// Longest interval between two backups of the coordinator (`picket backup`).
     pub backup_period: Span,
-    /// How long an actuator's journal keeps what no backup covers.
+    /// How long an actuator's journal keeps records that no backup covers.
     pub journal_age: Span,
 }
 
@@ -131,7 +131,7 @@ impl Timing {
         must(
             self.journal_age.ms() >= journal_min,
             "journal_age",
-            format!("{} is shorter than two backup periods and an act ({journal_min} ms)", self.journal_age),
+            format!("{} is shorter than two backup periods plus act_deadline ({journal_min} ms)", self.journal_age),
         );
     }
 

@@ -51,7 +51,7 @@ impl Config {
         must(
             (86_400_000..=365 * 86_400_000).contains(&detection.idle_window.ms()),
             "detection.idle_window",
-            "must be between 1d and 365d: a night without requests is no idleness",
+            "must be between 1d and 365d: a shorter window would treat a quiet night as idle",
         );
         must(
             (1..=100).contains(&detection.correlation_engine.max_incidents_per_service),
@@ -67,17 +67,17 @@ impl Config {
         must(
             ratio(self.diagnostics.validation.min_confidence_score, 0.5, 1.0),
             "diagnostics.validation.min_confidence_score",
-            "must be between 0.5 and 1: below an even chance picket would guess",
+            "must be between 0.5 and 1: below 0.5 a diagnosis is more likely wrong than right",
         );
         must(
             self.diagnostics.llm_provider == ReasonerProvider::Evidence || !self.diagnostics.model.is_empty(),
             "diagnostics.model",
-            "must name a model of the provider that diagnostics.llm_provider asks for",
+            "must name a model of the provider set in diagnostics.llm_provider",
         );
         must(
             self.diagnostics.validation.second_opinion_provider != Some(ReasonerProvider::Evidence),
             "diagnostics.validation.second_opinion_provider",
-            "must be anthropic or openai: the built-in reasoner is always asked",
+            "must be anthropic or openai: the built-in reasoner always runs",
         );
         let policies = &self.safety.policies;
         must(
@@ -92,22 +92,22 @@ impl Config {
             "safety.policies.cooldown_window_minutes",
             "must be between 1 and 1440 (I5)",
         );
-        must(self.safety.remediation.idempotency, "safety.remediation.idempotency", "must be true: nothing may happen twice (I6)");
+        must(self.safety.remediation.idempotency, "safety.remediation.idempotency", "must be true: each action must take effect at most once (I6)");
         must(
             self.safety.remediation.auto_rollback_on_degradation,
             "safety.remediation.auto_rollback_on_degradation",
-            "must be true: what regressed is undone (I10)",
+            "must be true: an action that causes a regression must be undone (I10)",
         );
         must(
             self.safety.remediation.post_action_monitor_window.ms() >= 10_000,
             "safety.remediation.post_action_monitor_window",
-            "shorter than 10s: no outcome can be seen (I10)",
+            "shorter than 10s: too short to grade an action (I10)",
         );
         let protected = &self.safety.protected;
         for (key, patterns) in
             [("safety.protected.namespaces", &protected.namespaces), ("safety.protected.components", &protected.components)]
         {
-            must(patterns.iter().all(|pattern| !pattern.trim().is_empty()), key, "holds an empty name, which fits nothing");
+            must(patterns.iter().all(|pattern| !pattern.trim().is_empty()), key, "must not contain an empty pattern");
         }
         let rollout = &self.orchestration.phased_rollout;
         must(
@@ -118,13 +118,13 @@ impl Config {
         must(
             rollout.violation_limit == 0,
             "orchestration.phased_rollout.violation_limit",
-            "must be 0: autonomy is earned with zero violations",
+            "must be 0: a promotion requires zero violations",
         );
         let approval = &self.orchestration.chatops.approval_required_for_severity;
         must(
             approval.contains(&1) && approval.contains(&2),
             "orchestration.chatops.approval_required_for_severity",
-            "must hold 1 and 2: these never go without a person (I7)",
+            "must include 1 and 2: these severities always need approval (I7)",
         );
         must(approval.iter().all(|s| (1..=4).contains(s)), "orchestration.chatops.approval_required_for_severity", "severities are 1 to 4");
         let two_persons = &self.orchestration.chatops.two_persons_for_severity;
@@ -141,8 +141,8 @@ impl Config {
             must((86_400_000..=3_650 * 86_400_000).contains(&keep.ms()), key, "must be between 1d and 3650d");
         }
         let names: std::collections::BTreeSet<_> = self.mesh.clusters.iter().map(|c| c.name.as_str()).collect();
-        must(names.len() == self.mesh.clusters.len() && !names.contains(""), "mesh.clusters", "every cluster needs a name of its own");
-        must(matches!(self.mesh.coordinators.len(), 1 | 3 | 5), "mesh.coordinators", "must be 3 or 5 nodes (1 for a try-out)");
+        must(names.len() == self.mesh.clusters.len() && !names.contains(""), "mesh.clusters", "every cluster needs a unique name");
+        must(matches!(self.mesh.coordinators.len(), 1 | 3 | 5), "mesh.coordinators", "must be 3 or 5 nodes (1 for testing)");
         must((1000..=300_000).contains(&self.mesh.look_interval.ms()), "mesh.look_interval", "must be between 1s and 5m");
         let locks = &self.orchestration.distributed_locks;
         locks.check(&mut found);
@@ -162,14 +162,14 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_sound() {
+    fn defaults_are_valid() {
         assert_eq!(Config::default().problems(), []);
         assert!(Config::default().timing.check_speed(3.0).is_ok());
         assert!(Config::default().timing.check_speed(4.0).is_err());
     }
 
     #[test]
-    fn what_contradicts_an_invariant_is_refused() {
+    fn rejects_values_that_break_invariants() {
         let mut config = Config::default();
         config.safety.remediation.auto_rollback_on_degradation = false;
         config.safety.remediation.idempotency = false;
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn idleness_is_told_by_days() {
+    fn idle_window_is_between_one_day_and_one_year() {
         for (days, refused) in [(0, true), (1, false), (14, false), (365, false), (366, true)] {
             let mut config = Config::default();
             config.detection.idle_window = Span::from_s(days * 86_400);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn times_must_fit_together() {
+    fn rejects_inconsistent_durations() {
         let mut config = Config::default();
         config.timing.act_deadline = Span::from_s(5);
         assert_eq!(keys(&config), ["timing.act_deadline"]);
@@ -225,11 +225,11 @@ mod tests {
         assert_eq!(keys(&config), ["timing.permit_ttl"]);
         config = Config::default();
         config.timing.backup_period = Span::from_s(4 * 24 * 3600);
-        assert_eq!(keys(&config), ["timing.journal_age"], "a backup that fails must not cost the journal");
+        assert_eq!(keys(&config), ["timing.journal_age"], "the journal must outlast one failed backup");
         config = Config::default();
         config.timing.permit_ttl = Span::from_s(10);
         assert_eq!(keys(&config), Vec::<String>::new(), "enough without an outer lock");
         config.orchestration.distributed_locks.provider = LockProvider::Etcd;
-        assert_eq!(keys(&config), ["timing.permit_ttl"], "taking an outer lock takes of a permit's time");
+        assert_eq!(keys(&config), ["timing.permit_ttl"], "acquiring an outer lock uses part of the permit's TTL");
     }
 }
