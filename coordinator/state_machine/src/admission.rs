@@ -5,7 +5,7 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{bounds, budget, caution, cooldown, guard, phase, restore};
+use crate::{bounds, budget, history_limits, cooldown, guard, phase, restore};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{
     LimitRule, RolloutCost, Violation, check_age, check_budget, check_confidence, check_cooldown, check_target, cost_pods,
@@ -36,20 +36,20 @@ pub(crate) fn severity_now(state: &State, entry: &Entry) -> Severity {
     let facts = state.clusters.get(entry.cluster()).and_then(|b| b.facts.as_ref()).and_then(|f| f.services.get(&proposal.action.service));
     let own = severity(&proposal.symptoms, proposal.services_degraded as usize, facts);
     let before = state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| e.view.proposal.incident == proposal.incident);
-    before.map(|e| e.view.severity).fold(entry.view.severity.graver(own), Severity::graver)
+    before.map(|e| e.view.severity).fold(entry.view.severity.more_severe(own), Severity::more_severe)
 }
 
 /// Returns true if a person must approve the action. The reason can be the agent's phase, the
 /// severity, an opposite action within the last hour, or what the cluster depends on (I13).
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
-    phase::allowed(state, entry) < Phase::Autonomous
+    phase::effective(state, entry) < Phase::Autonomous
         || state.settings.needs_approval(entry.view.severity)
-        || caution::oscillates(state, entry).is_some()
-        || guard::asks(state, entry)
+        || history_limits::oscillates(state, entry).is_some()
+        || guard::needs_approval(state, entry)
 }
 
 /// Returns how many different people must approve at the current severity.
-pub(crate) fn people_needed(state: &State, entry: &Entry) -> usize {
+pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
     if state.settings.two_person_severities.contains(&entry.view.severity.number()) { 2 } else { 1 }
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn lacks_approval(state: &State, entry: &Entry) -> bool {
 
 /// Returns true if enough people approved this digest under the current stop epoch.
 pub(crate) fn has_approval(state: &State, entry: &Entry) -> bool {
-    entry.approved_under(state.stop.epoch) && entry.approvers() >= people_needed(state, entry)
+    entry.approved_under(state.stop.epoch) && entry.approvers() >= approvers_needed(state, entry)
 }
 
 /// Returns every broken limit. For an undo only STOP and a restore count here: it inherits its
@@ -72,14 +72,14 @@ pub(crate) fn broken_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     if state.rule_level() < RuleLevel::THIRD {
         return broken;
     }
-    broken.into_iter().map(Violation::naming_setting).collect()
+    broken.into_iter().map(Violation::with_setting_name).collect()
 }
 
 fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     let now = state.now();
     let rules = &state.settings.limits;
     let mut broken = Vec::new();
-    broken.extend(restore::forbids(state));
+    broken.extend(restore::blocking_violation(state));
     if state.stop.set && !(entry.is_undo() && state.stop.keep_undos) && !is_planted(Fault::ClaimWithoutStopEpoch) {
         broken.push(Violation::new(LimitRule::Stopped, Some(Invariant::I9), format!("STOP was pressed by {}", state.stop.by)));
     }
@@ -93,7 +93,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         broken.push(Violation::new(LimitRule::NotAllowed, Some(Invariant::I12), why));
     }
     broken.extend(check_confidence(rules, kind, proposal.confidence));
-    broken.extend(caution::broken(state, entry));
+    broken.extend(history_limits::violations(state, entry));
     let cooling = cooldown::until(state, &action.service, kind, entry.id());
     broken.extend(check_cooldown(kind, &action.service, cooling, now));
     let (cooling, max) = (state.cooldowns.len(), state.settings.cooldowns_max);

@@ -2,7 +2,7 @@
 
 use crate::authority;
 use crate::planted::{Fault, is_planted};
-use crate::propose::ruled;
+use crate::propose::decision_reply;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{admission, denials, entry::Approval, ledger, permitted, phase, queue, stop};
@@ -13,9 +13,9 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
 use picket_core::time::Timestamp;
 
-fn waiting(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply> {
+fn require_state(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply> {
     match state.entries.get(id) {
-        None => Err(Reply::Refused { violations: vec![authority::unknown(id)] }),
+        None => Err(Reply::Refused { violations: vec![authority::unknown_entry(id)] }),
         Some(e) if e.view.state == wanted => Ok(()),
         Some(e) => Err(Reply::refused(LimitRule::NotAllowed, format!("{id} is {:?}, not {wanted:?}", e.view.state))),
     }
@@ -24,7 +24,7 @@ fn waiting(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply>
 /// Approves an entry. The approval counts only for the digest and the stop epoch that the person
 /// was shown [M7, M8].
 pub(crate) fn approve(state: &mut State, who: &Principal, id: &EntryId, digest: &Digest, stop_epoch: u64) -> Reply {
-    if let Err(refused) = waiting(state, id, EntryState::AwaitingApproval) {
+    if let Err(refused) = require_state(state, id, EntryState::AwaitingApproval) {
         return refused;
     }
     if let Err(violation) = stop::check_consent(state, stop_epoch) {
@@ -40,10 +40,10 @@ pub(crate) fn approve(state: &mut State, who: &Principal, id: &EntryId, digest: 
     let by = who.to_string();
     // If the severity has risen since a single approval, that approval counts as the first of two.
     let first = state.entries.get(id).and_then(|e| e.view.first_approved_by.clone().or_else(|| e.view.approved_by.clone()));
-    let needed = state.entries.get(id).map_or(1, |e| admission::people_needed(state, e));
+    let needed = state.entries.get(id).map_or(1, |e| admission::approvers_needed(state, e));
     if needed > 1 {
         match &first {
-            None => return half_approved(state, id, by),
+            None => return record_first_approval(state, id, by),
             Some(first) if *first == by => {
                 return Reply::refused(LimitRule::NotAllowed, format!("{by} has said yes to {id} already: a second person must"));
             }
@@ -60,12 +60,12 @@ pub(crate) fn approve(state: &mut State, who: &Principal, id: &EntryId, digest: 
 }
 
 /// Records the first of two approvals. The entry keeps its deadline.
-fn half_approved(state: &mut State, id: &EntryId, by: String) -> Reply {
+fn record_first_approval(state: &mut State, id: &EntryId, by: String) -> Reply {
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.first_approved_by = Some(by);
     }
     ledger::record(state, id);
-    ruled(state, id)
+    decision_reply(state, id)
 }
 
 /// Denies an entry that is not permitted yet.
@@ -74,24 +74,24 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
     match known {
         Some(EntryState::AwaitingApproval | EntryState::Approved | EntryState::Queued) => {}
         Some(other) => return Reply::refused(LimitRule::NotAllowed, format!("{id} is {other:?}: nothing to deny")),
-        None => return Reply::Refused { violations: vec![authority::unknown(id)] },
+        None => return Reply::Refused { violations: vec![authority::unknown_entry(id)] },
     }
-    let said = Violation::new(LimitRule::DeniedByHuman, None, format!("{who}: {why}"));
-    if let Err(why) = ledger::step_with(state, id, LedgerEvent::Deny, |e| e.view.violations = vec![said]) {
+    let reason = Violation::new(LimitRule::DeniedByHuman, None, format!("{who}: {why}"));
+    if let Err(why) = ledger::step_with(state, id, LedgerEvent::Deny, |e| e.view.violations = vec![reason]) {
         return Reply::refused(LimitRule::NotAllowed, why.to_string());
     }
-    denials::note(state, id, who);
+    denials::record(state, id, who);
     Reply::Done
 }
 
 /// Decides on an approved entry after the agent has read its evidence again. All limits are checked
 /// once more.
 pub(crate) fn refresh(state: &mut State, id: &EntryId, digest: &Digest, evidence_echo: Timestamp) -> Reply {
-    if let Err(refused) = waiting(state, id, EntryState::Approved) {
+    if let Err(refused) = require_state(state, id, EntryState::Approved) {
         return refused;
     }
     let Some(mut entry) = state.entries.get(id).cloned() else {
-        return Reply::Refused { violations: vec![authority::unknown(id)] };
+        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
     };
     if entry.view.digest != *digest {
         return Reply::refused(LimitRule::NotAllowed, format!("{id} is another act: propose that one anew"));
@@ -104,18 +104,18 @@ pub(crate) fn refresh(state: &mut State, id: &EntryId, digest: &Digest, evidence
     entry.view.severity = admission::severity_now(state, &entry);
     entry.view.cost_pods = admission::cost_now(state, &entry);
     let mut broken = admission::broken_limits(state, &entry);
-    if !admission::has_approval(state, &entry) || phase::allowed(state, &entry) == Phase::Observe {
+    if !admission::has_approval(state, &entry) || phase::effective(state, &entry) == Phase::Observe {
         broken.push(Violation::new(LimitRule::NotAllowed, None, "the approval is void"));
     }
     let done = if !broken.is_empty() {
         ledger::step_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken)
-    } else if queue::may_go(state, &entry) {
+    } else if queue::can_start(state, &entry) {
         permitted::issue(state, &mut entry, false);
         ledger::step_with(state, id, LedgerEvent::Permit, |e| *e = entry)
     } else {
         let queued = ledger::step_with(state, id, LedgerEvent::Queue, |e| *e = entry);
-        queue::wait(state, id);
+        queue::enqueue(state, id);
         queued
     };
-    done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| ruled(state, id))
+    done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| decision_reply(state, id))
 }

@@ -6,13 +6,13 @@ use picket_core::coordination::Command;
 use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::limits::{LimitRule, Violation};
 
-fn no(why: String) -> Violation {
+fn not_allowed(why: String) -> Violation {
     Violation::new(LimitRule::NotAllowed, None, why)
 }
 
 /// Checks that the sender may send the command.
-pub(crate) fn may_say(state: &State, who: &Principal, command: &Command) -> Result<(), Violation> {
-    let refuse = |needed: &str| Err(no(format!("{who} may not say this: it takes {needed}")));
+pub(crate) fn authorize(state: &State, who: &Principal, command: &Command) -> Result<(), Violation> {
+    let refuse = |needed: &str| Err(not_allowed(format!("{who} may not say this: it takes {needed}")));
     match command {
         Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => match who {
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),
@@ -22,14 +22,14 @@ pub(crate) fn may_say(state: &State, who: &Principal, command: &Command) -> Resu
             Principal::Agent(kind) => match state.entries.get(entry) {
                 Some(known) if known.agent() == *kind => Ok(()),
                 Some(known) => refuse(&format!("agent:{}", known.agent())),
-                None => Err(unknown(entry)),
+                None => Err(unknown_entry(entry)),
             },
             _ => refuse("the agent that proposed it"),
         },
         Command::Withdraw { entry, .. } => match (who, state.entries.get(entry)) {
-            (_, None) => Err(unknown(entry)),
+            (_, None) => Err(unknown_entry(entry)),
             (Principal::Agent(kind), Some(known)) if known.agent() == *kind && !known.is_undo() => Ok(()),
-            (Principal::Actuator(cluster), Some(_)) => of_cluster(state, entry, cluster),
+            (Principal::Actuator(cluster), Some(_)) => require_cluster(state, entry, cluster),
             _ => refuse("the agent that proposed it, or the actuator of its cluster"),
         },
         Command::Register => match who {
@@ -41,15 +41,15 @@ pub(crate) fn may_say(state: &State, who: &Principal, command: &Command) -> Resu
             _ => refuse(&format!("observer:{}", facts.cluster)),
         },
         Command::Grade { entry, .. } | Command::ForeignEvidence { entry, .. } => match who {
-            Principal::Observer(cluster) => of_cluster(state, entry, cluster),
+            Principal::Observer(cluster) => require_cluster(state, entry, cluster),
             _ => refuse("the observer of its cluster"),
         },
         Command::Claim { claim } => match who {
-            Principal::Actuator(cluster) => of_cluster(state, &claim.entry, cluster),
+            Principal::Actuator(cluster) => require_cluster(state, &claim.entry, cluster),
             _ => refuse("the actuator of its cluster"),
         },
         Command::Report { entry, .. } => match who {
-            Principal::Actuator(cluster) => of_cluster(state, entry, cluster),
+            Principal::Actuator(cluster) => require_cluster(state, entry, cluster),
             _ => refuse("the actuator of its cluster"),
         },
         Command::FenceRaised { .. } | Command::UploadJournal { .. } => match who {
@@ -97,12 +97,12 @@ pub(crate) fn may_say(state: &State, who: &Principal, command: &Command) -> Resu
     }
 }
 
-fn of_cluster(state: &State, entry: &EntryId, cluster: &ClusterName) -> Result<(), Violation> {
-    let known = state.entries.get(entry).ok_or_else(|| unknown(entry))?;
-    if known.cluster() == cluster { Ok(()) } else { Err(no(format!("{entry} is of cluster {}, not {cluster}", known.cluster()))) }
+fn require_cluster(state: &State, entry: &EntryId, cluster: &ClusterName) -> Result<(), Violation> {
+    let known = state.entries.get(entry).ok_or_else(|| unknown_entry(entry))?;
+    if known.cluster() == cluster { Ok(()) } else { Err(not_allowed(format!("{entry} is of cluster {}, not {cluster}", known.cluster()))) }
 }
 
 /// The violation for an entry that does not exist or was removed.
-pub(crate) fn unknown(entry: &EntryId) -> Violation {
-    no(format!("{entry} is not in the ledger: ended entries are kept for a while only, the audit log has them all"))
+pub(crate) fn unknown_entry(entry: &EntryId) -> Violation {
+    not_allowed(format!("{entry} is not in the ledger: ended entries are kept for a while only, the audit log has them all"))
 }

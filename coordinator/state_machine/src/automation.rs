@@ -2,11 +2,11 @@
 //! expire.
 
 use crate::bounds;
-use crate::lease::{self, Holder, LeaseId, Terms};
+use crate::lease::{self, Holder, LeaseId, LeaseTerms};
 use crate::queue;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::waiting::{Asker, Place, Waiter};
+use crate::waiting::{WaiterId, QueueSlot, Waiter};
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::{Principal, RequestId};
 use picket_core::limits::LimitRule;
@@ -23,7 +23,7 @@ fn ttl_in_range(ttl_ms: i64) -> Result<(), Reply> {
 }
 
 /// Checks a request for a lease, independently of who holds the scopes.
-fn may_ask(state: &State, scopes: &[Scope], ttl_ms: i64) -> Result<(), Reply> {
+fn check_lease_request(state: &State, scopes: &[Scope], ttl_ms: i64) -> Result<(), Reply> {
     ttl_in_range(ttl_ms)?;
     // All requests name their scopes in the same order, so two requests for the same scopes cannot
     // each get a part of them.
@@ -41,16 +41,16 @@ fn may_ask(state: &State, scopes: &[Scope], ttl_ms: i64) -> Result<(), Reply> {
     Ok(())
 }
 
-fn take(state: &mut State, who: &Principal, scopes: &[Scope], ttl_ms: i64, priority: u8) -> Reply {
+fn grant_lease(state: &mut State, who: &Principal, scopes: &[Scope], ttl_ms: i64, priority: u8) -> Reply {
     let expires_at = state.now().plus_ms(ttl_ms);
-    let terms = Terms { expires_at, ttl_ms, priority, protected_until: None, offered: None };
+    let terms = LeaseTerms { expires_at, ttl_ms, priority, protected_until: None, offered: None };
     let tokens = lease::grant(state, Holder::Principal(who.to_string()), scopes, terms);
     Reply::Leased { tokens, expires_at, preempt_at: None }
 }
 
 /// Acquires all scopes now, or none.
 pub(crate) fn acquire(state: &mut State, who: &Principal, scopes: &[Scope], ttl_ms: i64) -> Reply {
-    if let Err(refused) = may_ask(state, scopes, ttl_ms) {
+    if let Err(refused) = check_lease_request(state, scopes, ttl_ms) {
         return refused;
     }
     if !state.leases.all_free(scopes) {
@@ -63,12 +63,12 @@ pub(crate) fn acquire(state: &mut State, who: &Principal, scopes: &[Scope], ttl_
         return Reply::refused(LimitRule::TargetBusy, format!("{first} waits for {scope}"));
     }
     let priority = queue::priority_of_request(&state.settings, LeasePriority::default());
-    take(state, who, scopes, ttl_ms, priority)
+    grant_lease(state, who, scopes, ttl_ms, priority)
 }
 
 /// Acquires all scopes, or queues the request. The client repeats the same request to keep its
 /// place in the queue and to get the lease once it is granted.
-pub(crate) fn queue_up(
+pub(crate) fn acquire_or_queue(
     state: &mut State,
     who: &Principal,
     request: &RequestId,
@@ -81,7 +81,7 @@ pub(crate) fn queue_up(
         return pick_up(state, id, scopes);
     }
     let lapses_at = state.now().plus_ms(state.settings.wait_ttl_ms);
-    let asker = Asker::Request { principal: name, request: request.clone() };
+    let asker = WaiterId::Request { principal: name, request: request.clone() };
     if let Some(waiter) = state.waiting.find(&asker) {
         if waiter.scopes != scopes {
             return Reply::refused(LimitRule::Malformed, format!("request {request} waits for other scopes: use another id"));
@@ -89,18 +89,18 @@ pub(crate) fn queue_up(
         state.waiting.renew_place(&asker, lapses_at);
         return Reply::Waiting { position: state.waiting.position(&asker), lapses_at };
     }
-    if let Err(refused) = may_ask(state, scopes, ttl_ms) {
+    if let Err(refused) = check_lease_request(state, scopes, ttl_ms) {
         return refused;
     }
     let priority = queue::priority_of_request(&state.settings, wanted);
     if state.leases.all_free(scopes) && !state.waiting.wants_any(scopes) {
-        return take(state, who, scopes, ttl_ms, priority);
+        return grant_lease(state, who, scopes, ttl_ms, priority);
     }
     let (waiting, max) = (state.waiting.requests(), state.settings.waiters_max);
     if waiting >= max {
         return bounds::refuse("waiters_max", waiting, max, "requests wait for leases");
     }
-    let place = Some(Place { ttl_ms, lapses_at });
+    let place = Some(QueueSlot { ttl_ms, lapses_at });
     let since = state.now();
     state.waiting.join(Waiter { asker: asker.clone(), scopes: scopes.to_vec(), priority, since, starved: false, place });
     Reply::Waiting { position: state.waiting.position(&asker), lapses_at }
@@ -116,7 +116,7 @@ fn pick_up(state: &mut State, id: LeaseId, scopes: &[Scope]) -> Reply {
 }
 
 /// Returns the lease that has this token, if `who` holds it.
-fn held(state: &State, who: &Principal, scope: &Scope, token: FencingToken) -> Result<LeaseId, Reply> {
+fn find_own_lease(state: &State, who: &Principal, scope: &Scope, token: FencingToken) -> Result<LeaseId, Reply> {
     let mine = Holder::Principal(who.to_string());
     let lease = state.leases.at(scope).filter(|l| l.holder == mine && l.token_of(scope) == Some(token));
     let id = lease.and_then(|_| state.leases.id_at(scope));
@@ -131,7 +131,7 @@ pub(crate) fn renew(state: &mut State, who: &Principal, scope: &Scope, token: Fe
     if let Err(refused) = ttl_in_range(ttl_ms) {
         return refused;
     }
-    let id = match held(state, who, scope, token) {
+    let id = match find_own_lease(state, who, scope, token) {
         Ok(id) => id,
         Err(refused) => return refused,
     };
@@ -147,7 +147,7 @@ pub(crate) fn renew(state: &mut State, who: &Principal, scope: &Scope, token: Fe
 
 /// Releases a lease with all its scopes.
 pub(crate) fn release(state: &mut State, who: &Principal, scope: &Scope, token: FencingToken) -> Reply {
-    match held(state, who, scope, token) {
+    match find_own_lease(state, who, scope, token) {
         Ok(id) => {
             state.leases.remove(id);
             Reply::Done

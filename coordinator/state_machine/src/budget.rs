@@ -14,12 +14,12 @@ pub(crate) fn reserved(state: &State, cluster: &ClusterName, except: Option<&Ent
 }
 
 /// Age of the reservations that [`reserved_before_now`] returns.
-const LOOKED_BEFORE_MS: i64 = 500;
+const STALE_BUDGET_AGE_MS: i64 = 500;
 
 /// Returns the reservations as they were a moment ago, for
 /// [`crate::planted::Fault::BudgetOutsideCommand`].
 pub(crate) fn reserved_before_now(state: &State, cluster: &ClusterName, except: Option<&EntryId>) -> Reserved {
-    sum(state, cluster, except, |e| e.view.history.last().is_some_and(|(at, _)| state.now().since_ms(*at) > LOOKED_BEFORE_MS))
+    sum(state, cluster, except, |e| e.view.history.last().is_some_and(|(at, _)| state.now().since_ms(*at) > STALE_BUDGET_AGE_MS))
 }
 
 fn sum(state: &State, cluster: &ClusterName, except: Option<&EntryId>, seen: impl Fn(&Entry) -> bool) -> Reserved {
@@ -45,7 +45,7 @@ fn sum(state: &State, cluster: &ClusterName, except: Option<&EntryId>, seen: imp
 
 /// Stores how many pods are allowed when a reservation is made, and counts a violation if the
 /// reservation exceeds that.
-pub(crate) fn note_reservation(state: &mut State, cluster: &ClusterName) {
+pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
     let pods = reserved(state, cluster, None).pods;
     let ratio = state.settings.limits.max_fleet_restart_ratio;
     let Some(book) = state.clusters.get_mut(cluster) else {
@@ -68,7 +68,7 @@ pub(crate) fn note_reservation(state: &mut State, cluster: &ClusterName) {
 
 /// Records the reservation of a claim that was found in an actuator's journal. This ledger never
 /// allowed it, so the allowance is raised to include it.
-pub(crate) fn note_found(state: &mut State, cluster: &ClusterName) {
+pub(crate) fn record_journaled_reservation(state: &mut State, cluster: &ClusterName) {
     let pods = reserved(state, cluster, None).pods;
     if let Some(book) = state.clusters.get_mut(cluster) {
         book.reserved_pods = pods;
@@ -78,7 +78,7 @@ pub(crate) fn note_found(state: &mut State, cluster: &ClusterName) {
 
 /// Records a release of budget. After an action (`acted`), only readings that start later count
 /// [M10].
-pub(crate) fn note_release(state: &mut State, cluster: &ClusterName, acted: bool) {
+pub(crate) fn record_release(state: &mut State, cluster: &ClusterName, acted: bool) {
     let now = state.now();
     let pods = reserved(state, cluster, None).pods;
     if let Some(book) = state.clusters.get_mut(cluster) {

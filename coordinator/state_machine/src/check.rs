@@ -2,7 +2,7 @@
 
 use crate::lease::Holder;
 use crate::state::State;
-use crate::waiting::Asker;
+use crate::waiting::WaiterId;
 use crate::{budget, expiry, lease};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, LedgerEvent, next};
@@ -31,7 +31,7 @@ fn leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
             broken.push((Invariant::I2, format!("{scope} is held with token {token}, {} is the newest", state.tokens.highest())));
         }
         if let Holder::Entry(id) = &held.holder
-            && state.entries.get(id).is_none_or(|e| !lease::is_kept_by(state, e))
+            && state.entries.get(id).is_none_or(|e| !lease::is_needed_by(state, e))
         {
             broken.push((Invariant::I1, format!("{:?} are held by {id}, which has no use for them", held.scopes)));
         }
@@ -64,7 +64,7 @@ fn leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
 fn queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
     let mut deadlines = BTreeSet::new();
     for entry in state.open.iter().filter_map(|id| state.entries.get(id)) {
-        let waits = state.waiting.find(&Asker::Entry(entry.id().clone())).is_some();
+        let waits = state.waiting.find(&WaiterId::Entry(entry.id().clone())).is_some();
         if waits != (entry.view.state == EntryState::Queued) {
             broken.push((
                 Invariant::I6,
@@ -76,7 +76,7 @@ fn queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
     if deadlines != state.deadlines {
         broken.push((Invariant::I6, "the list of deadlines is not that of the open entries".to_owned()));
     }
-    if !state.waiting.index_is_right() {
+    if !state.waiting.index_is_consistent() {
         broken.push((Invariant::I6, "the index of the line is not that of the line".to_owned()));
     }
 }
@@ -88,8 +88,8 @@ fn stopped(state: &State, broken: &mut Vec<(Invariant, String)>) {
         if entry.view.state != EntryState::Permitted {
             continue;
         }
-        let lives_on = entry.is_undo() && state.stop.keep_undos && state.restore.is_none();
-        if permit.stop_epoch != state.stop.epoch || permit.restore_epoch != state.tokens.restore_epoch() || (state.stop.set && !lives_on) {
+        let may_continue = entry.is_undo() && state.stop.keep_undos && state.restore.is_none();
+        if permit.stop_epoch != state.stop.epoch || permit.restore_epoch != state.tokens.restore_epoch() || (state.stop.set && !may_continue) {
             broken.push((Invariant::I9, format!("{} is still Permitted from before STOP or a restore", entry.id())));
         }
     }

@@ -6,7 +6,7 @@ use crate::entry::Entry;
 use crate::planted::{self, Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{admission, budget, caution, facts, guard, ledger, phase, restore};
+use crate::{admission, budget, history_limits, facts, guard, ledger, phase, restore};
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
 use picket_core::invariants::Invariant;
@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 /// a later attempt may succeed.
 pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     let Some(known) = state.entries.get(&claim.entry) else {
-        return Reply::Refused { violations: vec![authority::unknown(&claim.entry)] };
+        return Reply::Refused { violations: vec![authority::unknown_entry(&claim.entry)] };
     };
     if let Some(claim) = planted::claimed_before(known, claim) {
         return Reply::Claimed { claim };
@@ -57,9 +57,9 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     }
     match ledger::step_with(state, &claim.entry, LedgerEvent::Claim, |e| *e = entry) {
         Ok(_) => {
-            caution::note_claim(state, &claim.entry);
-            guard::note_claim(state, &claim.entry);
-            budget::note_reservation(state, &cluster);
+            history_limits::record_claim(state, &claim.entry);
+            guard::record_claim(state, &claim.entry);
+            budget::record_reservation(state, &cluster);
             let (entry, digest, actuator_epoch) = (claim.entry.clone(), claim.digest.clone(), claim.actuator_epoch);
             Reply::Claimed { claim: ClaimBody { entry, digest, actuator_epoch, claimed_at: now, act_deadline, token } }
         }
@@ -112,9 +112,9 @@ fn check_consent(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     if entry.is_undo() {
         return;
     }
-    let phase = phase::allowed(state, entry);
+    let phase = phase::effective(state, entry);
     if phase == Phase::Observe {
-        broken.push(phase::only_observes(entry));
+        broken.push(phase::observe_violation(entry));
     } else if admission::lacks_approval(state, entry) {
         let why = format!("{} in {phase} needs a person's approval of this digest", entry.view.severity);
         broken.push(Violation::new(LimitRule::NotAllowed, Some(Invariant::I7), why));

@@ -45,9 +45,9 @@ impl Clock {
             return 0;
         };
         if proposer.term > self.term {
-            let give_back_ms = self.take_over(proposer.term, proposed, jump_ms);
+            let extension_ms = self.take_over(proposer.term, proposed, jump_ms);
             self.ticked_at = matches!(command, Command::Tick).then_some(proposed);
-            return give_back_ms;
+            return extension_ms;
         }
         if matches!(command, Command::Tick) {
             let back_ms = self.ticked_at.map_or(0, |last| last.since_ms(proposed)).max(0);
@@ -86,17 +86,17 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_behind_goes_on_from_where_the_clock_stood() {
+    fn clock_continues_when_new_leader_is_behind() {
         let mut clock = Clock::default();
         assert_eq!(clock.advance(by(1), &RESUME, Timestamp(100_000), 2_000), 0);
         assert_eq!(clock.advance(by(2), &RESUME, Timestamp(40_000), 2_000), 0);
         assert_eq!(clock.now(), Timestamp(100_000));
         clock.advance(by(2), &Command::Tick, Timestamp(41_000), 2_000);
-        assert_eq!(clock.now(), Timestamp(101_000), "a second is a second");
+        assert_eq!(clock.now(), Timestamp(101_000), "the clock advances at the leader's rate");
     }
 
     #[test]
-    fn a_leader_ahead_takes_the_clock_along_and_leases_get_the_rest_back() {
+    fn clock_jumps_and_extends_leases_when_new_leader_is_ahead() {
         let mut clock = Clock::default();
         clock.advance(by(1), &RESUME, Timestamp(100_000), 2_000);
         assert_eq!(clock.advance(by(2), &RESUME, Timestamp(160_000), 2_000), 58_000);
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_followed_is_deposed() {
+    fn older_terms_are_deposed() {
         let mut clock = Clock::default();
         clock.advance(by(7), &RESUME, Timestamp(1), 0);
         assert!(clock.is_deposed(by(6)) && !clock.is_deposed(by(7)) && !clock.is_deposed(by(8)) && !clock.is_deposed(None));

@@ -25,7 +25,7 @@ pub(crate) fn begins(from: EntryState, to: EntryState) -> bool {
 pub(crate) fn start(state: &mut State, service: ServiceId, kind: RemediationKind) {
     let until = state.now().plus_ms(state.settings.limits.cooldown_ms);
     if state.cooldowns.len() >= state.settings.cooldowns_max {
-        forget(state);
+        prune(state);
     }
     // The cooldown of an action in progress is kept even beyond the limit, because I5 matters more
     // than memory. While the limit is reached, no new permits are issued.
@@ -49,7 +49,7 @@ pub(crate) fn until(state: &State, service: &ServiceId, kind: RemediationKind, e
 }
 
 /// Removes cooldowns that have ended.
-pub(crate) fn forget(state: &mut State) {
+pub(crate) fn prune(state: &mut State) {
     let now = state.now();
     state.cooldowns.retain(|_, kinds| {
         kinds.retain(|_, until| *until > now);

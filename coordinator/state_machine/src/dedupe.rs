@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// An answer and its position among the answers of its principal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Kept {
+struct CachedReply {
     place: u64,
     /// Shared with a snapshot that is being written.
     reply: Arc<Reply>,
@@ -23,7 +23,7 @@ struct Kept {
 /// displace the answers of others.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Answers {
-    by_request: BTreeMap<RequestId, Kept>,
+    by_request: BTreeMap<RequestId, CachedReply>,
     oldest_first: BTreeMap<u64, (Timestamp, RequestId)>,
     places: u64,
 }
@@ -42,11 +42,11 @@ impl Dedupe {
 
     /// Makes room for one more answer. Without room the command is refused, because a retry of it
     /// could not be recognised.
-    pub(crate) fn room(&mut self, principal: &Principal, now: Timestamp, settings: &Settings) -> Result<(), Violation> {
+    pub(crate) fn ensure_capacity(&mut self, principal: &Principal, now: Timestamp, settings: &Settings) -> Result<(), Violation> {
         let (name, retention_ms) = (principal.to_string(), settings.request_retention_ms);
         let principals_full = |d: &Self| !d.by_principal.contains_key(&name) && d.by_principal.len() >= settings.principals_max;
         if principals_full(self) || self.total >= settings.requests_total_max {
-            self.forget(now, retention_ms);
+            self.prune(now, retention_ms);
         }
         if principals_full(self) {
             return Err(bounds::full("principals_max", self.by_principal.len(), settings.principals_max, "principals have answers kept"));
@@ -55,7 +55,7 @@ impl Dedupe {
             return Err(bounds::full("requests_total_max", self.total, settings.requests_total_max, "answers are kept: retry in a minute"));
         }
         let Some(answers) = self.by_principal.get_mut(&name) else { return Ok(()) };
-        self.total -= answers.forget(now, retention_ms);
+        self.total -= answers.prune(now, retention_ms);
         let have = answers.by_request.len();
         if have < settings.requests_max {
             return Ok(());
@@ -64,17 +64,17 @@ impl Dedupe {
         Err(bounds::full("requests_max", have, settings.requests_max, &what))
     }
 
-    pub(crate) fn keep(&mut self, principal: &Principal, request: &RequestId, reply: &Reply, now: Timestamp) {
+    pub(crate) fn insert(&mut self, principal: &Principal, request: &RequestId, reply: &Reply, now: Timestamp) {
         let answers = self.by_principal.entry(principal.to_string()).or_default();
         let place = answers.places;
         answers.places += 1;
-        answers.by_request.insert(request.clone(), Kept { place, reply: Arc::new(reply.clone()) });
+        answers.by_request.insert(request.clone(), CachedReply { place, reply: Arc::new(reply.clone()) });
         answers.oldest_first.insert(place, (now, request.clone()));
         self.total += 1;
     }
 
     /// Removes answers that the client has received. It will not repeat these requests.
-    pub(crate) fn forget_these(&mut self, principal: &Principal, requests: &[RequestId]) {
+    pub(crate) fn remove_acknowledged(&mut self, principal: &Principal, requests: &[RequestId]) {
         let Some(answers) = self.by_principal.get_mut(&principal.to_string()) else { return };
         for request in requests {
             if let Some(kept) = answers.by_request.remove(request) {
@@ -85,9 +85,9 @@ impl Dedupe {
     }
 
     /// Removes answers that are too old to be needed by a retry.
-    pub(crate) fn forget(&mut self, now: Timestamp, retention_ms: i64) {
+    pub(crate) fn prune(&mut self, now: Timestamp, retention_ms: i64) {
         for answers in self.by_principal.values_mut() {
-            self.total -= answers.forget(now, retention_ms);
+            self.total -= answers.prune(now, retention_ms);
         }
         self.by_principal.retain(|_, answers| !answers.by_request.is_empty());
     }
@@ -98,7 +98,7 @@ impl Dedupe {
 }
 
 impl Answers {
-    fn forget(&mut self, now: Timestamp, retention_ms: i64) -> usize {
+    fn prune(&mut self, now: Timestamp, retention_ms: i64) -> usize {
         let mut forgotten = 0;
         while self.oldest_first.first_key_value().is_some_and(|(_, (at, _))| now.since_ms(*at) > retention_ms) {
             if let Some((_, (_, request))) = self.oldest_first.pop_first() {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// A denial is removed if it was not repeated, and the action was not proposed, for this long.
-pub(crate) const KEPT_MS: i64 = 7 * 24 * 3_600_000;
+pub(crate) const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 /// Maximum number of denials. Beyond it, the oldest is removed.
 const DENIALS_MAX: usize = 4096;
 
@@ -29,7 +29,7 @@ struct Denial {
 }
 
 impl Denial {
-    fn is_of(&self, incident: &IncidentId, action: &Action) -> bool {
+    fn matches(&self, incident: &IncidentId, action: &Action) -> bool {
         self.incident == *incident && self.service == action.service && self.kind == action.kind()
     }
 }
@@ -45,7 +45,7 @@ impl Denials {
     }
 
     fn take(&mut self, incident: &IncidentId, action: &Action) -> Option<Denial> {
-        let place = self.0.iter().position(|denial| denial.is_of(incident, action))?;
+        let place = self.0.iter().position(|denial| denial.matches(incident, action))?;
         self.0.remove(place)
     }
 
@@ -58,7 +58,7 @@ impl Denials {
 }
 
 /// Records that a person has denied an entry.
-pub(crate) fn note(state: &mut State, id: &EntryId, who: &Principal) {
+pub(crate) fn record(state: &mut State, id: &EntryId, who: &Principal) {
     if state.rule_level() < RuleLevel::SECOND {
         return;
     }
@@ -71,11 +71,11 @@ pub(crate) fn note(state: &mut State, id: &EntryId, who: &Principal) {
 
 /// Returns the violation if a person has denied this action for the incident. The denial is then
 /// kept for the full time again.
-pub(crate) fn asked_again(state: &mut State, incident: &IncidentId, action: &Action) -> Option<Violation> {
+pub(crate) fn check_and_refresh(state: &mut State, incident: &IncidentId, action: &Action) -> Option<Violation> {
     if state.rule_level() < RuleLevel::SECOND {
         return None;
     }
-    forget(state);
+    prune(state);
     let denial = state.denials.take(incident, action)?;
     let why = format!("{} denied {} on {} for {incident}", denial.by, denial.kind, denial.service);
     state.denials.put(Denial { at: state.now(), ..denial });
@@ -83,9 +83,9 @@ pub(crate) fn asked_again(state: &mut State, incident: &IncidentId, action: &Act
 }
 
 /// Removes denials that are too old.
-pub(crate) fn forget(state: &mut State) {
+pub(crate) fn prune(state: &mut State) {
     let now = state.now();
-    while state.denials.0.front().is_some_and(|denial| now.since_ms(denial.at) >= KEPT_MS) {
+    while state.denials.0.front().is_some_and(|denial| now.since_ms(denial.at) >= RETENTION_MS) {
         state.denials.0.pop_front();
     }
 }

@@ -12,12 +12,12 @@ pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
     let (Principal::Observer(cluster) | Principal::Actuator(cluster)) = who else {
         return Reply::refused(LimitRule::NotAllowed, format!("{who} has no epoch"));
     };
-    if facts::book(state, cluster).is_none() {
+    if facts::get_or_create(state, cluster).is_none() {
         let max = state.settings.clusters_max;
         return bounds::refuse("clusters_max", state.clusters.len(), max, "clusters are served (a person can retire one)");
     }
     let epoch = state.next_token().0;
-    if let Some(book) = facts::book(state, cluster) {
+    if let Some(book) = facts::get_or_create(state, cluster) {
         match who {
             Principal::Observer(_) => book.observer_epoch = epoch,
             _ => {

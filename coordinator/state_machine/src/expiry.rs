@@ -54,10 +54,10 @@ pub(crate) fn expire(state: &mut State) {
 
 /// Removes data that is kept only for a while. No decision depends on whether it is still there, so
 /// this runs only on ticks.
-pub(crate) fn forget(state: &mut State) {
+pub(crate) fn prune(state: &mut State) {
     let (now, retention_ms, episode_ms) = (state.now(), state.settings.request_retention_ms, state.settings.episode_ms);
-    state.dedupe.forget(now, retention_ms);
-    cooldown::forget(state);
-    denials::forget(state);
-    state.phases.forget(now, episode_ms);
+    state.dedupe.prune(now, retention_ms);
+    cooldown::prune(state);
+    denials::prune(state);
+    state.phases.prune(now, episode_ms);
 }

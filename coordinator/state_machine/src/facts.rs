@@ -1,12 +1,12 @@
 //! Stores the facts that observers report, in the order in which they were read [M9].
 
-use crate::caution::Recent;
-use crate::edge;
+use crate::history_limits::RecentActivity;
+use crate::validation;
 use crate::guard;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
-use crate::restore::Journal;
+use crate::restore::JournalStatus;
 use crate::state::State;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 /// What the coordinator knows about a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ClusterBook {
+pub(crate) struct ClusterRecord {
     pub observer_epoch: u64,
     pub actuator_epoch: u64,
     pub facts: Option<ClusterFacts>,
@@ -32,15 +32,15 @@ pub(crate) struct ClusterBook {
     /// True once an actuator has registered. From then on there are targets that must be fenced.
     pub needs_fence: bool,
     /// Whether the actuator's journal was read after a restore.
-    pub journal: Journal,
+    pub journal: JournalStatus,
     /// History of the last hour.
     #[serde(default)]
-    pub recent: Recent,
+    pub recent: RecentActivity,
 }
 
 /// Returns the record of a cluster, and creates it if necessary. `None` if there are too many
 /// clusters.
-pub(crate) fn book<'a>(state: &'a mut State, cluster: &ClusterName) -> Option<&'a mut ClusterBook> {
+pub(crate) fn get_or_create<'a>(state: &'a mut State, cluster: &ClusterName) -> Option<&'a mut ClusterRecord> {
     if !state.clusters.contains_key(cluster) && state.clusters.len() >= state.settings.clusters_max {
         return None;
     }
@@ -50,7 +50,7 @@ pub(crate) fn book<'a>(state: &'a mut State, cluster: &ClusterName) -> Option<&'
 /// Stores a complete reading, if it is newer than the last one.
 pub(crate) fn post(state: &mut State, facts: &ClusterFacts) -> Reply {
     let level = state.rule_level();
-    accept(state, facts, |book, echo| book.facts = Some(guard::as_kept(level, ClusterFacts { echo, ..facts.clone() })))
+    accept(state, facts, |book, echo| book.facts = Some(guard::strip_for_level(level, ClusterFacts { echo, ..facts.clone() })))
 }
 
 /// Applies the changes since reading `since`, if that is the stored reading.
@@ -65,7 +65,7 @@ pub(crate) fn post_changes(state: &mut State, changes: &ClusterFacts, since: u64
     };
     let kept = || known.services.iter().filter(|(service, _)| !gone.contains(*service) && !changes.services.contains_key(*service));
     let count = kept().count() + changes.services.len();
-    if let Err(violation) = edge::check_services(&changes.cluster, kept().chain(&changes.services), count) {
+    if let Err(violation) = validation::check_services(&changes.cluster, kept().chain(&changes.services), count) {
         return Reply::Refused { violations: vec![violation] };
     }
     accept(state, changes, |book, echo| {
@@ -76,7 +76,7 @@ pub(crate) fn post_changes(state: &mut State, changes: &ClusterFacts, since: u64
 }
 
 /// Stores a reading, if it comes from the current observer and is newer than the last one.
-fn accept(state: &mut State, facts: &ClusterFacts, keep: impl FnOnce(&mut ClusterBook, Timestamp)) -> Reply {
+fn accept(state: &mut State, facts: &ClusterFacts, keep: impl FnOnce(&mut ClusterRecord, Timestamp)) -> Reply {
     let now = state.now();
     let Some(book) = state.clusters.get_mut(&facts.cluster) else {
         return Reply::refused(LimitRule::NotAllowed, format!("no observer of {} has registered", facts.cluster));
@@ -100,7 +100,7 @@ fn accept(state: &mut State, facts: &ClusterFacts, keep: impl FnOnce(&mut Cluste
         );
     }
     let gap_ms = book.facts.as_ref().map(|before| facts.echo.since_ms(before.echo));
-    book.recent.note_reading(now, gap_ms, state.settings.limits.facts_ttl_ms);
+    book.recent.record_reading(now, gap_ms, state.settings.limits.facts_ttl_ms);
     keep(book, if is_planted(Fault::FactsAgedByArrival) { now } else { facts.echo });
     Reply::Done
 }

@@ -1,7 +1,6 @@
-//! Changes that people made themselves are evidence for or against Picket's proposals. It is
-//! independent, because nobody was asked for a judgement, and it is recorded with its source.
+//! Records changes that operators made, with their source, as evidence for or against Picket's proposals. The evidence is independent, because Picket did not prompt it.
 
-use crate::phase::{self, Counted, Judged};
+use crate::phase::{self, CountResult, Judgement};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{authority, bounds, grade, ledger, sample};
@@ -10,9 +9,9 @@ use picket_core::ids::EntryId;
 use picket_core::limits::LimitRule;
 
 /// Records the observer's evidence, once for each entry, and only if Picket did not act itself.
-pub(crate) fn note(state: &mut State, id: &EntryId, observer_epoch: u64, evidence: &ForeignEvidence) -> Reply {
+pub(crate) fn record_evidence(state: &mut State, id: &EntryId, observer_epoch: u64, evidence: &ForeignEvidence) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown(id)] };
+        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
     };
     if let Err(refused) = grade::check_epoch(state, entry, observer_epoch) {
         return refused;
@@ -29,12 +28,12 @@ pub(crate) fn note(state: &mut State, id: &EntryId, observer_epoch: u64, evidenc
     }
     let (agent, incident, cause) = (proposal.agent, proposal.incident.clone(), proposal.cause.to_string());
     let episode = format!("{}|{cause}", entry.view.work.action().service);
-    let judged = Judged { agent, episode: &episode, cause: &cause, diagnosed: true, stated: None, correct: evidence.agrees };
-    if matches!(phase::count(state, judged), Counted::Full) {
+    let judged = Judgement { agent, episode: &episode, cause: &cause, diagnosed: true, stated: None, correct: evidence.agrees };
+    if matches!(phase::count_episode(state, judged), CountResult::Full) {
         let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
         return bounds::refuse("episodes_max", have, max, "episodes of the last day are remembered");
     }
-    sample::answered(state, &incident);
+    sample::remove_judged(state, &incident);
     let now = state.now();
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.by_others = Some(Box::new(ForeignEvidence { at: now, ..evidence.clone() }));

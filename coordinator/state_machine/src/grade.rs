@@ -15,7 +15,7 @@ use picket_core::outcome::Outcome;
 /// as regressed.
 pub(crate) fn grade(state: &mut State, id: &EntryId, observer_epoch: u64, outcome: &Outcome) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown(id)] };
+        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
     };
     if let Err(refused) = check_epoch(state, entry, observer_epoch) {
         return refused;
@@ -44,13 +44,13 @@ pub(crate) fn grade(state: &mut State, id: &EntryId, observer_epoch: u64, outcom
 /// fault.
 fn regress_late(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown(id)] };
+        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
     };
     if !matches!(entry.view.outcome, Some(Outcome::Recovered { .. } | Outcome::NoEffect { .. })) {
         return Reply::refused(LimitRule::NotAllowed, format!("{id} was not settled by a grade: this one is only audited"));
     }
     let can_be_undone = entry.undoable().is_some();
-    if let Err(violation) = undo::may_begin_late(state, id).or_else(|why| if can_be_undone { Err(why) } else { Ok(()) }) {
+    if let Err(violation) = undo::check_can_begin_late(state, id).or_else(|why| if can_be_undone { Err(why) } else { Ok(()) }) {
         return Reply::Refused { violations: vec![violation] };
     }
     let pages = !can_be_undone && state.rule_level() >= RuleLevel::FOURTH;
@@ -84,7 +84,7 @@ fn regress(state: &mut State, id: &EntryId, outcome: Outcome, at: EntryState) ->
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.outcome = Some(outcome);
     }
-    let undone = undo::may_begin(state, id).is_ok() && undo::begin(state, id, LedgerEvent::BeginUndo).is_ok();
+    let undone = undo::check_can_begin(state, id).is_ok() && undo::begin(state, id, LedgerEvent::BeginUndo).is_ok();
     if !undone {
         if at == EntryState::Observing {
             let _ = ledger::step(state, id, LedgerEvent::GradedInconclusive);
@@ -93,7 +93,7 @@ fn regress(state: &mut State, id: &EntryId, outcome: Outcome, at: EntryState) ->
         }
     }
     if first_time {
-        phase::regression(state, id);
+        phase::count_regression(state, id);
     }
     Reply::Done
 }

@@ -24,7 +24,7 @@ pub(crate) fn reasons(state: &State, entry: &Entry) -> Vec<Violation> {
 }
 
 /// Returns true if one of these reasons requires a person's approval.
-pub(crate) fn asks(state: &State, entry: &Entry) -> bool {
+pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     let forgotten =
         is_planted(Fault::GuardIgnored) || (is_planted(Fault::GuardOnlyAtProposal) && entry.view.state == EntryState::Permitted);
     !forgotten && !reasons(state, entry).is_empty()
@@ -40,7 +40,7 @@ pub(crate) fn explain(state: &State, entry: &mut Entry) {
 }
 
 /// Counts a violation if a claimed action needed a person's approval and did not have it.
-pub(crate) fn note_claim(state: &mut State, id: &EntryId) {
+pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else { return };
     if !entry.approved_under(state.stop.epoch) && !reasons(state, entry).is_empty() {
         state.count_violation(Invariant::I13);
@@ -49,7 +49,7 @@ pub(crate) fn note_claim(state: &mut State, id: &EntryId) {
 
 /// Removes the facts that nodes at the first rule level do not know. Below the second level every
 /// node does this, so that the states of all nodes stay equal.
-pub(crate) fn as_kept(level: RuleLevel, facts: ClusterFacts) -> ClusterFacts {
+pub(crate) fn strip_for_level(level: RuleLevel, facts: ClusterFacts) -> ClusterFacts {
     if level >= RuleLevel::SECOND {
         return facts;
     }

@@ -39,7 +39,7 @@ impl InMemoryCoordinator {
         made.tick();
         // No older node or log exists, so the newest rules can apply at once.
         let raise = Command::RaiseRules { level: RuleLevel::NEWEST.0 };
-        let _ = made.shared.say(&Principal::Node(0), RequestId::from("rules"), raise);
+        let _ = made.shared.submit(&Principal::Node(0), RequestId::from("rules"), raise);
         made
     }
 
@@ -51,7 +51,7 @@ impl InMemoryCoordinator {
 
     /// Expires everything whose deadline has passed.
     pub fn tick(&self) {
-        let _ = self.shared.say(&Principal::Node(0), RequestId::from("tick"), Command::Tick);
+        let _ = self.shared.submit(&Principal::Node(0), RequestId::from("tick"), Command::Tick);
     }
 
     /// Returns a copy of the whole state.
@@ -77,11 +77,11 @@ impl Shared {
             .map_err(|_| PortError::Damaged { what: "the in-memory coordinator".to_owned(), why: "a command panicked".to_owned() })
     }
 
-    fn say(&self, principal: &Principal, request_id: RequestId, command: Command) -> PortResult<Answer> {
+    fn submit(&self, principal: &Principal, request_id: RequestId, command: Command) -> PortResult<Answer> {
         let at = (self.clock)();
         let mut state = self.lock()?;
-        let said = Attributed::new(principal.clone(), Request { request_id, command });
-        let response = apply(&mut state, &said, at);
+        let attributed = Attributed::new(principal.clone(), Request { request_id, command });
+        let response = apply(&mut state, &attributed, at);
         Ok(sign_answer(&state, &response.answer, &self.key))
     }
 }
@@ -95,7 +95,7 @@ pub struct InMemoryHandle {
 
 impl Coordinator for InMemoryHandle {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
-        self.shared.say(&self.principal, request_id, command)
+        self.shared.submit(&self.principal, request_id, command)
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {

@@ -36,7 +36,7 @@ impl Holder {
 
 /// The conditions of a lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Terms {
+pub(crate) struct LeaseTerms {
     pub expires_at: Timestamp,
     /// The requested length. A queued request gets it in full when it picks up its lease.
     pub ttl_ms: i64,
@@ -54,7 +54,7 @@ pub(crate) struct Lease {
     pub holder: Holder,
     /// Sorted by scope.
     pub scopes: Vec<(Scope, FencingToken)>,
-    pub terms: Terms,
+    pub terms: LeaseTerms,
     /// When the holder is preempted, because a waiter with precedence wants one of the scopes. A
     /// claimed action is not preempted.
     pub preempt_at: Option<Timestamp>,
@@ -94,7 +94,7 @@ pub(crate) struct Leases {
 pub(crate) struct Index {
     held: BTreeMap<Scope, LeaseId>,
     by_expiry: BTreeSet<(Timestamp, LeaseId)>,
-    noticed: BTreeSet<LeaseId>,
+    under_notice: BTreeSet<LeaseId>,
     offered: BTreeMap<(String, RequestId), LeaseId>,
     foreign: usize,
     last_of: BTreeMap<Scope, FencingToken>,
@@ -179,8 +179,8 @@ impl Leases {
         self.at(scope).and_then(|l| l.token_of(scope)).or_else(|| self.index.last_of.get(scope).copied())
     }
 
-    pub(crate) fn noticed(&self) -> Vec<LeaseId> {
-        self.index.noticed.iter().copied().collect()
+    pub(crate) fn under_notice(&self) -> Vec<LeaseId> {
+        self.index.under_notice.iter().copied().collect()
     }
 
     /// Returns the scopes that were released since the last call.
@@ -190,7 +190,7 @@ impl Leases {
 
     /// Returns when the next lease expires or is preempted.
     pub(crate) fn due_next(&self) -> Option<Timestamp> {
-        let preempted = self.index.noticed.iter().filter_map(|id| self.live.get(id)?.preempt_at);
+        let preempted = self.index.under_notice.iter().filter_map(|id| self.live.get(id)?.preempt_at);
         preempted.chain(self.index.by_expiry.first().map(|(at, _)| *at)).min()
     }
 
@@ -203,7 +203,7 @@ impl Leases {
         }
         self.index.by_expiry.insert((lease.terms.expires_at, id));
         if lease.preempt_at.is_some() {
-            self.index.noticed.insert(id);
+            self.index.under_notice.insert(id);
         }
         if let (Holder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered) {
             self.index.offered.insert((name.clone(), request.clone()), id);
@@ -222,7 +222,7 @@ impl Leases {
             }
         }
         self.index.by_expiry.remove(&(lease.terms.expires_at, id));
-        self.index.noticed.remove(&id);
+        self.index.under_notice.remove(&id);
         if let (Holder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered) {
             self.index.offered.remove(&(name.clone(), request.clone()));
         }
@@ -236,7 +236,7 @@ impl Leases {
     }
 
     /// Ends the lease that an entry holds on this scope, if there is one.
-    pub(crate) fn end_of_entry(&mut self, scope: &Scope, entry: &EntryId) -> Option<Lease> {
+    pub(crate) fn release_if_held_by(&mut self, scope: &Scope, entry: &EntryId) -> Option<Lease> {
         if !self.is_held_by(scope, entry) {
             return None;
         }
@@ -255,9 +255,9 @@ impl Leases {
         let Some(lease) = self.live.get_mut(&id).map(Arc::make_mut) else { return };
         lease.preempt_at = at;
         if at.is_some() {
-            self.index.noticed.insert(id);
+            self.index.under_notice.insert(id);
         } else {
-            self.index.noticed.remove(&id);
+            self.index.under_notice.remove(&id);
         }
     }
 
@@ -317,7 +317,7 @@ impl Leases {
 
 /// Returns true while an entry needs its lease: while its action may be in progress or must still
 /// be proven [M12], and until its fence is confirmed, whatever a person has decided.
-pub(crate) fn is_kept_by(state: &State, entry: &Entry) -> bool {
+pub(crate) fn is_needed_by(state: &State, entry: &Entry) -> bool {
     let at = entry.view.state;
     matches!(at, EntryState::Permitted)
         || at.is_unresolved_claim()
@@ -326,7 +326,7 @@ pub(crate) fn is_kept_by(state: &State, entry: &Entry) -> bool {
 }
 
 /// Grants free scopes with new tokens. The caller has checked that they are free.
-pub(crate) fn grant(state: &mut State, holder: Holder, scopes: &[Scope], terms: Terms) -> BTreeMap<Scope, FencingToken> {
+pub(crate) fn grant(state: &mut State, holder: Holder, scopes: &[Scope], terms: LeaseTerms) -> BTreeMap<Scope, FencingToken> {
     let mut taken = Vec::with_capacity(scopes.len());
     for scope in scopes {
         let last = state.leases.last_token(scope);
@@ -351,9 +351,9 @@ fn next_token(state: &mut State, last: Option<FencingToken>) -> FencingToken {
 }
 
 /// Returns the terms of a lease for an entry.
-pub(crate) fn of_the_ledger(state: &State, starved: bool) -> Terms {
+pub(crate) fn entry_terms(state: &State, starved: bool) -> LeaseTerms {
     let now = state.now();
-    Terms {
+    LeaseTerms {
         expires_at: now.plus_ms(state.settings.lease_ttl_ms),
         ttl_ms: state.settings.lease_ttl_ms,
         priority: 0,
@@ -370,7 +370,7 @@ pub(crate) fn reissue(state: &mut State) {
     let held: Vec<Lease> = held.into_iter().filter_map(|id| state.leases.remove(id)).collect();
     for Lease { holder, scopes, terms, .. } in held {
         let scopes: Vec<Scope> = scopes.into_iter().map(|(scope, _)| scope).collect();
-        let tokens = grant(state, holder.clone(), &scopes, Terms { offered: None, ..terms });
+        let tokens = grant(state, holder.clone(), &scopes, LeaseTerms { offered: None, ..terms });
         if let Holder::Entry(id) = holder
             && let Some(entry) = state.entries.get_mut(&id)
         {
@@ -381,7 +381,7 @@ pub(crate) fn reissue(state: &mut State) {
 
 /// Releases the scopes of an entry. After a failed undo, the parent gets them, because its action
 /// is still unresolved [M12].
-pub(crate) fn give_back(state: &mut State, id: &EntryId) {
+pub(crate) fn release_scopes(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else { return };
     let (scopes, parent) = (entry.scopes(), entry.view.parent.clone());
     let held: Vec<Scope> = scopes.into_iter().filter(|s| state.leases.is_held_by(s, id)).collect();
@@ -390,10 +390,10 @@ pub(crate) fn give_back(state: &mut State, id: &EntryId) {
     }
     let heir = parent.filter(|p| state.entries.get(p).is_some_and(|e| e.view.state.is_unresolved_claim()));
     for scope in &held {
-        state.leases.end_of_entry(scope, id);
+        state.leases.release_if_held_by(scope, id);
     }
     if let Some(heir) = heir {
-        let terms = of_the_ledger(state, false);
+        let terms = entry_terms(state, false);
         let tokens = grant(state, Holder::Entry(heir.clone()), &held, terms);
         if let Some(parent) = state.entries.get_mut(&heir) {
             parent.view.tokens = tokens;

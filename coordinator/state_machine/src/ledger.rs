@@ -3,8 +3,8 @@
 
 use crate::entry::Entry;
 use crate::state::State;
-use crate::waiting::Asker;
-use crate::{budget, caution, cooldown, expiry, lease, planted, undo};
+use crate::waiting::WaiterId;
+use crate::{budget, history_limits, cooldown, expiry, lease, planted, undo};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
@@ -25,7 +25,7 @@ pub(crate) struct ChangeLog {
 }
 
 /// Adds a new entry to the ledger, in the state that the caller has set.
-pub(crate) fn make(state: &mut State, mut entry: Entry) -> EntryId {
+pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
     let now = state.now();
     let id = entry.id().clone();
     let until = deadline(state, entry.view.state, now);
@@ -38,12 +38,12 @@ pub(crate) fn make(state: &mut State, mut entry: Entry) -> EntryId {
     state.entries.insert(id.clone(), entry);
     set_deadline(state, &id, until);
     if reserves && found {
-        budget::note_found(state, &cluster);
+        budget::record_journaled_reservation(state, &cluster);
     } else if reserves {
-        budget::note_reservation(state, &cluster);
+        budget::record_reservation(state, &cluster);
     }
     record(state, &id);
-    forget_oldest(state);
+    evict_oldest(state);
     id
 }
 
@@ -94,40 +94,40 @@ pub(crate) fn step_with(
     let (service, kind) = (entry.view.work.action().service.clone(), entry.view.work.action().kind());
     set_deadline(state, id, until);
     if from == EntryState::Queued {
-        state.waiting.leave(&Asker::Entry(id.clone()));
+        state.waiting.leave(&WaiterId::Entry(id.clone()));
     }
     if !reserved && reserves {
-        budget::note_reservation(state, &cluster);
+        budget::record_reservation(state, &cluster);
     }
     if claimed && !undo && cooldown::begins(from, to) {
         cooldown::start(state, service, kind);
     }
     if claimed {
-        caution::note_end(state, &cluster, to);
+        history_limits::record_outcome(state, &cluster, to);
     }
     record(state, id);
     if let Some(parent) = parent {
-        tell_parent(state, &parent, id, to);
+        update_parent(state, &parent, id, to);
     }
-    settle(state, id, reserved);
+    release_resources(state, id, reserved);
     Ok(to)
 }
 
 /// Releases the budget and the leases that an entry no longer needs. `reserved` is true if it held
 /// budget before the transition.
-fn settle(state: &mut State, id: &EntryId, reserved: bool) {
+fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
     let Some(entry) = state.entries.get(id) else { return };
     let (cluster, acted) = (entry.cluster().clone(), entry.was_claimed() && entry.view.cost_pods > 0);
-    let (released, over, kept) = (reserved && !entry.reserves(), entry.is_over(), lease::is_kept_by(state, entry));
+    let (released, over, kept) = (reserved && !entry.reserves(), entry.is_over(), lease::is_needed_by(state, entry));
     if over {
         state.open.remove(id);
     }
     if released {
         // An action that never started disrupted nothing, so the current facts remain valid.
-        budget::note_release(state, &cluster, acted);
+        budget::record_release(state, &cluster, acted);
     }
     if !kept {
-        lease::give_back(state, id);
+        lease::release_scopes(state, id);
     }
 }
 
@@ -138,13 +138,13 @@ pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
     let reserved = entry.reserves();
     entry.view.fenced = true;
     record(state, id);
-    settle(state, id, reserved);
+    release_resources(state, id, reserved);
 }
 
 /// Moves the parent of an undo according to the new state of the undo [M14].
-fn tell_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: EntryState) {
+fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: EntryState) {
     if state.entries.get(parent).is_some_and(|p| p.view.state == EntryState::Settled) {
-        undo::tell_settled(state, parent, child, at);
+        undo::update_settled_parent(state, parent, child, at);
         return;
     }
     if state.entries.get(parent).is_none_or(|p| p.view.state != EntryState::Undoing) {
@@ -203,7 +203,7 @@ pub(crate) fn record(state: &mut State, id: &EntryId) {
 
 /// Removes the oldest ended entry if there are too many, and likewise the oldest entry that could
 /// not be graded. The audit log keeps all of them.
-fn forget_oldest(state: &mut State) {
+fn evict_oldest(state: &mut State) {
     let ended = state.entries.len().saturating_sub(state.open.len());
     if ended > state.settings.entries_ended_max {
         let oldest = state.entries.iter().find(|(_, e)| e.is_over()).map(|(id, _)| id.clone());

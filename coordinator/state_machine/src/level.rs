@@ -28,8 +28,7 @@ impl RuleLevel {
     /// A rollout costs as many pods as the workload's update strategy takes down, refusals name their setting, a permit can be withdrawn,
     /// and a settled action can be undone.
     pub const THIRD: Self = Self(3);
-    /// Harm that is found after a good grade and not undone pages a person, the undo of a settled action checks the budget again when it had
-    /// to wait for its scope, and lifting a quarantine needs no budget.
+    /// A late regression that is not undone pages an operator. The undo of a settled action checks the budget again if it had to wait for its scope. Lifting a quarantine needs no budget.
     pub const FOURTH: Self = Self(4);
     /// The newest level that this program knows.
     pub const NEWEST: Self = Self::FOURTH;
@@ -80,6 +79,6 @@ pub(crate) fn raise(state: &mut State, level: u16) -> Reply {
 
 /// Returns the counters of violations for a new state. Invariants of later levels are added when
 /// they are first counted, so that a state without violations keeps its serialised form.
-pub(crate) fn first_counters() -> BTreeMap<Invariant, u64> {
+pub(crate) fn initial_counters() -> BTreeMap<Invariant, u64> {
     Invariant::ALL.into_iter().filter(|invariant| *invariant <= Invariant::I12).map(|invariant| (invariant, 0)).collect()
 }

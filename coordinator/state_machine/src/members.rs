@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Maximum number of current and former members.
-const EVER_MAX: usize = 4096;
+const MEMBER_IDS_MAX: usize = 4096;
 /// Maximum number of requested changes that are kept.
 const CHANGES_KEPT: usize = 64;
 
@@ -57,7 +57,7 @@ impl State {
 /// afterwards. A change that is already in effect is accepted, because a client that lost the
 /// answer repeats its request.
 pub(crate) fn change(state: &mut State, who: &Principal, change: &MemberChange) -> Reply {
-    if let Err(refused) = may_change(&state.members, change) {
+    if let Err(refused) = check_change(&state.members, change) {
         return refused;
     }
     let at = state.now();
@@ -68,7 +68,7 @@ pub(crate) fn change(state: &mut State, who: &Principal, change: &MemberChange) 
     Reply::Done
 }
 
-fn may_change(members: &Members, change: &MemberChange) -> Result<(), Reply> {
+fn check_change(members: &Members, change: &MemberChange) -> Result<(), Reply> {
     let no = |why: String| Err(Reply::refused(LimitRule::NotAllowed, why));
     let is_member = |id: &u64| match members.now.contains_key(id) {
         true => Ok(()),
@@ -82,7 +82,7 @@ fn may_change(members: &Members, change: &MemberChange) -> Result<(), Reply> {
                 no(format!("node {id} is a member at {known}: to move it, change its address in the other nodes' configurations"))
             }
             None if members.ever.contains(id) => no(format!("node {id} was a member before; ids are never used twice: choose another")),
-            None if members.ever.len() >= EVER_MAX => Err(bounds::refuse("members", members.ever.len(), EVER_MAX, "ids were ever members")),
+            None if members.ever.len() >= MEMBER_IDS_MAX => Err(bounds::refuse("members", members.ever.len(), MEMBER_IDS_MAX, "ids were ever members")),
             None => Ok(()),
         },
         MemberChange::Promote { id } | MemberChange::Transfer { to: Some(id) } => is_member(id),

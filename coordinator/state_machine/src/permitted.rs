@@ -57,7 +57,7 @@ impl State {
 /// a long wait.
 pub(crate) fn issue(state: &mut State, entry: &mut Entry, out_of_turn: bool) {
     let now = state.now();
-    let terms = lease::of_the_ledger(state, out_of_turn);
+    let terms = lease::entry_terms(state, out_of_turn);
     let tokens = lease::grant(state, Holder::Entry(entry.id().clone()), &entry.scopes(), terms);
     entry.view.tokens.clone_from(&tokens);
     entry.permit = Some(PermitBody {

@@ -39,14 +39,14 @@ impl Phases {
     }
 
     /// Returns the state of an agent, including the evidence of the days that have ended by now.
-    pub(crate) fn proven(&self, agent: AgentKind, now: Timestamp, day_ms: i64) -> PhaseState {
+    pub(crate) fn state_at(&self, agent: AgentKind, now: Timestamp, day_ms: i64) -> PhaseState {
         let mut known = self.state_of(agent);
         known.groups.end_days_before(day(now, day_ms));
         known
     }
 
     /// Removes episodes that may be counted again.
-    pub(crate) fn forget(&mut self, now: Timestamp, episode_ms: i64) {
+    pub(crate) fn prune(&mut self, now: Timestamp, episode_ms: i64) {
         self.episodes.retain(|_, at| now.since_ms(*at) < episode_ms);
     }
 }
@@ -57,13 +57,13 @@ const fn day(now: Timestamp, day_ms: i64) -> i64 {
 }
 
 /// Returns the phase that applies to this action: the agent's phase, or a cap if that is lower.
-pub(crate) fn allowed(state: &State, entry: &Entry) -> Phase {
+pub(crate) fn effective(state: &State, entry: &Entry) -> Phase {
     let caps = state.settings.caps.iter().filter(|cap| cap.covers(entry.agent(), entry.view.work.action()));
     caps.map(|cap| cap.at_most).fold(state.phases.of(entry.agent()), Phase::min)
 }
 
 /// Returns the violation for an action of an agent in Observe (I7).
-pub(crate) fn only_observes(entry: &Entry) -> Violation {
+pub(crate) fn observe_violation(entry: &Entry) -> Violation {
     let why = format!("{} only observes here", entry.agent());
     Violation::new(LimitRule::NotAllowed, Some(Invariant::I7), why)
 }
@@ -75,7 +75,7 @@ pub(crate) fn restart_evidence(state: &mut State, who: &Principal, agent: AgentK
     let known = state.phases.state_of(agent);
     let fresh = PhaseState { phase: known.phase, since: known.since, because: known.because, ..PhaseState::default() };
     state.phases.by_agent.insert(agent, fresh);
-    sample::forget(state, agent);
+    sample::clear_agent(state, agent);
     Reply::Done
 }
 
@@ -116,7 +116,7 @@ pub(crate) fn set(state: &mut State, who: &Principal, agent: AgentKind, to: Phas
     if state.stop.set {
         return Reply::refused(LimitRule::Stopped, format!("STOP is set by {}: release it first", state.stop.by));
     }
-    let proven = state.phases.proven(agent, now, state.settings.episode_ms);
+    let proven = state.phases.state_at(agent, now, state.settings.episode_ms);
     let mut missing = gate(&proven, &state.settings.gate).missing;
     if to == Phase::Autonomous && known.phase == Phase::Observe {
         missing.push("one step at a time: Assist first".to_owned());
@@ -134,7 +134,7 @@ pub(crate) fn set(state: &mut State, who: &Principal, agent: AgentKind, to: Phas
 }
 
 /// The judgement of one episode.
-pub(crate) struct Judged<'a> {
+pub(crate) struct Judgement<'a> {
     pub agent: AgentKind,
     pub episode: &'a str,
     pub cause: &'a str,
@@ -143,7 +143,7 @@ pub(crate) struct Judged<'a> {
     pub correct: bool,
 }
 
-pub(crate) enum Counted {
+pub(crate) enum CountResult {
     Yes,
     Already,
     Full,
@@ -151,18 +151,18 @@ pub(crate) enum Counted {
 
 /// Counts an episode, at most once a day, and lowers the agent's phase if its accuracy is certainly
 /// too low.
-pub(crate) fn count(state: &mut State, said: Judged<'_>) -> Counted {
-    let Judged { agent, episode, cause, diagnosed, stated, correct } = said;
+pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> CountResult {
+    let Judgement { agent, episode, cause, diagnosed, stated, correct } = judgement;
     let now = state.now();
     let key = format!("{agent}/{episode}");
     let episode_ms = state.settings.episode_ms;
     if state.phases.episodes.get(&key).is_some_and(|at| now.since_ms(*at) < episode_ms) {
-        return Counted::Already;
+        return CountResult::Already;
     }
     if state.phases.episodes.len() >= state.settings.episodes_max {
-        state.phases.forget(now, episode_ms);
+        state.phases.prune(now, episode_ms);
         if state.phases.episodes.len() >= state.settings.episodes_max {
-            return Counted::Full;
+            return CountResult::Full;
         }
     }
     state.phases.episodes.insert(key, now);
@@ -184,29 +184,29 @@ pub(crate) fn count(state: &mut State, said: Judged<'_>) -> Counted {
     if high < state.settings.gate.accuracy_threshold {
         demote(state, agent, at.lower(), &format!("accuracy is at most {high:.3}"));
     }
-    Counted::Yes
+    CountResult::Yes
 }
 
 /// Counts a person's judgement of an incident.
-pub(crate) fn adjudicate(state: &mut State, said: &Adjudication) -> Reply {
+pub(crate) fn adjudicate(state: &mut State, judgement: &Adjudication) -> Reply {
     // Changes that people made themselves have judged this incident, and it counts only once.
-    if state.entries.values().any(|e| e.view.proposal.incident == said.incident && e.view.by_others.is_some()) {
+    if state.entries.values().any(|e| e.view.proposal.incident == judgement.incident && e.view.by_others.is_some()) {
         return Reply::Done;
     }
-    let judged = Judged {
-        agent: said.agent,
-        episode: &said.episode,
-        cause: said.cause(),
-        diagnosed: said.diagnosed,
-        stated: said.stated,
-        correct: said.correct,
+    let judged = Judgement {
+        agent: judgement.agent,
+        episode: &judgement.episode,
+        cause: judgement.cause(),
+        diagnosed: judgement.diagnosed,
+        stated: judgement.stated,
+        correct: judgement.correct,
     };
-    match count(state, judged) {
-        Counted::Yes | Counted::Already => {
-            sample::answered(state, &said.incident);
+    match count_episode(state, judged) {
+        CountResult::Yes | CountResult::Already => {
+            sample::remove_judged(state, &judgement.incident);
             Reply::Done
         }
-        Counted::Full => {
+        CountResult::Full => {
             let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
             bounds::refuse("episodes_max", have, max, "episodes of the last day are remembered (adjudicate again later)")
         }
@@ -214,11 +214,11 @@ pub(crate) fn adjudicate(state: &mut State, said: &Adjudication) -> Reply {
 }
 
 /// Counts a regression against the agent. Recoveries that Picket observes itself earn nothing.
-pub(crate) fn regression(state: &mut State, id: &EntryId) {
+pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
     let Some(agent) = state.entries.get(id).filter(|e| !e.is_undo()).map(|e| e.agent()) else { return };
     // If the episode cannot be stored, it is not counted. The action pages a person, who judges it.
     let episode = format!("regressed/{id}");
-    let _ = count(state, Judged { agent, episode: &episode, cause: &episode, diagnosed: true, stated: None, correct: false });
+    let _ = count_episode(state, Judgement { agent, episode: &episode, cause: &episode, diagnosed: true, stated: None, correct: false });
 }
 
 /// Counts a violation that was reported, and moves the responsible agent to Observe.
@@ -232,8 +232,8 @@ pub(crate) fn violation_reported(
     state.count_violation(invariant);
     *state.reported.entry(invariant).or_insert(0) += 1;
     // If it is not known which agent is responsible, all of them are demoted.
-    let guilty: Vec<AgentKind> = agent.map_or_else(|| AgentKind::ALL.to_vec(), |a| vec![a]);
-    for agent in guilty {
+    let responsible: Vec<AgentKind> = agent.map_or_else(|| AgentKind::ALL.to_vec(), |a| vec![a]);
+    for agent in responsible {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
         demote(state, agent, Phase::Observe, &format!("{} broken, says {who}: {detail}", invariant.as_str()));
@@ -243,7 +243,7 @@ pub(crate) fn violation_reported(
 
 /// Moves all agents to Observe if `apply` found a violated invariant, because then the coordinator
 /// itself is faulty.
-pub(crate) fn own_violations(state: &mut State, before: u64) {
+pub(crate) fn demote_on_internal_violation(state: &mut State, before: u64) {
     if state.own_violations() <= before {
         return;
     }

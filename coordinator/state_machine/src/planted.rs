@@ -12,7 +12,7 @@ pub(crate) use on::{Local, clock_of_this_node, is_planted, remember_for_stale_re
 
 use crate::dedupe::Dedupe;
 use crate::entry::Entry;
-use crate::waiting::Line;
+use crate::waiting::WaitQueue;
 use picket_core::claim::{ClaimBody, ClaimRequest};
 use picket_core::ledger::{EntryState, LedgerEvent, next};
 use serde::{Serialize, Serializer};
@@ -139,8 +139,8 @@ pub(crate) fn answers_in_snapshot<S: Serializer>(answers: &Dedupe, to: S) -> Res
 }
 
 /// Serialises the queue for a snapshot.
-pub(crate) fn line_in_snapshot<S: Serializer>(line: &Line, to: S) -> Result<S::Ok, S::Error> {
-    if is_planted(Fault::LineNotInSnapshot) { Line::default().serialize(to) } else { line.serialize(to) }
+pub(crate) fn queue_in_snapshot<S: Serializer>(queue: &WaitQueue, to: S) -> Result<S::Ok, S::Error> {
+    if is_planted(Fault::LineNotInSnapshot) { WaitQueue::default().serialize(to) } else { queue.serialize(to) }
 }
 
 #[cfg(not(feature = "planted-faults"))]

@@ -3,7 +3,7 @@
 use crate::entry::Entry;
 use crate::reply::{Reply, Ruling};
 use crate::state::State;
-use crate::{admission, bounds, caution, denials, guard, ledger, permitted, phase, queue, sample};
+use crate::{admission, bounds, history_limits, denials, guard, ledger, permitted, phase, queue, sample};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -14,7 +14,7 @@ use picket_core::rules::{RuleQuestion, Ruled};
 use std::collections::BTreeMap;
 
 /// Creates an entry for a proposal, before any decision.
-pub(crate) fn blank(id: EntryId, work: Work, proposal: Proposal) -> Entry {
+pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
     let digest = work.digest();
     let view = LedgerEntry {
         id,
@@ -49,17 +49,17 @@ pub(crate) fn blank(id: EntryId, work: Work, proposal: Proposal) -> Entry {
 /// state.
 #[must_use]
 pub fn rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
-    let mut entry = blank(EntryId::from("asked"), Work::Do { action: proposal.action.clone() }, proposal.clone());
+    let mut entry = new_entry(EntryId::from("asked"), Work::Do { action: proposal.action.clone() }, proposal.clone());
     entry.view.severity = admission::severity_now(state, &entry);
     let cost_pods = admission::cost_now(state, &entry);
     let facts = state.clusters.get(entry.cluster()).and_then(|book| book.facts.as_ref());
     let facts = facts.and_then(|facts| facts.services.get(&proposal.action.service));
-    RuleQuestion::about(proposal, entry.view.severity, phase::allowed(state, &entry), cost_pods, facts, state.now())
+    RuleQuestion::about(proposal, entry.view.severity, phase::effective(state, &entry), cost_pods, facts, state.now())
 }
 
 /// Returns the reason if the user's rules refuse the proposal. A proposal that was not evaluated
 /// against the current rules is refused too.
-fn ruled_out(state: &State, proposal: &Proposal, ruled: Option<&Ruled>) -> Option<Violation> {
+fn check_user_rules(state: &State, proposal: &Proposal, ruled: Option<&Ruled>) -> Option<Violation> {
     if !state.settings.rules.contains_key(&proposal.agent) {
         return None;
     }
@@ -78,20 +78,20 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     let same = state.entries.values().rev().find(|e| e.agent() == proposal.agent && e.view.proposal.id == proposal.id && !e.is_undo());
     if let Some(entry) = same {
         // The proposal was recorded before, under another request id.
-        return ruled(state, &entry.id().clone());
+        return decision_reply(state, &entry.id().clone());
     }
-    sample::note(state, proposal);
+    sample::select(state, proposal);
     let id = state.next_entry_id();
-    let mut entry = blank(id, Work::Do { action: proposal.action.clone() }, proposal.clone());
+    let mut entry = new_entry(id, Work::Do { action: proposal.action.clone() }, proposal.clone());
     entry.view.severity = admission::severity_now(state, &entry);
     entry.view.cost_pods = admission::cost_now(state, &entry);
     let mut broken = if state.stop.set { Vec::new() } else { admission::broken_limits(state, &entry) };
-    broken.extend(ruled_out(state, proposal, rules));
+    broken.extend(check_user_rules(state, proposal, rules));
     entry.view.asked = rules.map(|ruled| Box::new(ruled.question.clone()));
     broken.extend(capacity(state));
-    broken.extend(asked_already(state, &entry));
-    broken.extend(denials::asked_again(state, &proposal.incident, &proposal.action));
-    let phase = if proposal.replay { Phase::Observe } else { phase::allowed(state, &entry) };
+    broken.extend(check_duplicate(state, &entry));
+    broken.extend(denials::check_and_refresh(state, &proposal.incident, &proposal.action));
+    let phase = if proposal.replay { Phase::Observe } else { phase::effective(state, &entry) };
     entry.view.state = if !broken.is_empty() {
         entry.view.violations = broken;
         EntryState::Denied
@@ -100,21 +100,21 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     } else if admission::needs_approval(state, &entry) {
         // These violations do not refuse the action. They tell the person why an approval is
         // needed.
-        entry.view.violations.extend(caution::oscillates(state, &entry));
+        entry.view.violations.extend(history_limits::oscillates(state, &entry));
         guard::explain(state, &mut entry);
         EntryState::AwaitingApproval
-    } else if queue::may_go(state, &entry) {
+    } else if queue::can_start(state, &entry) {
         permitted::issue(state, &mut entry, false);
         EntryState::Permitted
     } else {
         EntryState::Queued
     };
     let queued = entry.view.state == EntryState::Queued;
-    let id = ledger::make(state, entry);
+    let id = ledger::insert(state, entry);
     if queued {
-        queue::wait(state, &id);
+        queue::enqueue(state, &id);
     }
-    ruled(state, &id)
+    decision_reply(state, &id)
 }
 
 fn capacity(state: &State) -> Option<Violation> {
@@ -124,7 +124,7 @@ fn capacity(state: &State) -> Option<Violation> {
 
 /// Refuses a second open entry of the same agent on one service. Entries of other agents are queued
 /// behind the first.
-fn asked_already(state: &State, entry: &Entry) -> Option<Violation> {
+fn check_duplicate(state: &State, entry: &Entry) -> Option<Violation> {
     let service = &entry.view.work.action().service;
     let open = state.open.iter().filter_map(|id| state.entries.get(id));
     let other = open
@@ -135,9 +135,9 @@ fn asked_already(state: &State, entry: &Entry) -> Option<Violation> {
 }
 
 /// Returns the current decision on an entry, as the answer to its proposal.
-pub(crate) fn ruled(state: &State, id: &EntryId) -> Reply {
+pub(crate) fn decision_reply(state: &State, id: &EntryId) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![crate::authority::unknown(id)] };
+        return Reply::Refused { violations: vec![crate::authority::unknown_entry(id)] };
     };
     let over = |why: &str| Ruling::Denied { violations: vec![Violation::new(LimitRule::NotAllowed, None, format!("{id} {why}"))] };
     let ruling = match entry.view.state {

@@ -2,10 +2,10 @@
 //! notice and a grace period; then the waiter gets the scope with a new token.
 
 use crate::entry::Entry;
-use crate::lease::{self, Holder, Lease, LeaseId, Terms};
+use crate::lease::{self, Holder, Lease, LeaseId, LeaseTerms};
 use crate::settings::Settings;
 use crate::state::State;
-use crate::waiting::{Asker, Rank, Waiter};
+use crate::waiting::{WaiterId, Rank, Waiter};
 use crate::{admission, facts, guard, ledger, permitted, phase, undo};
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::{AgentKind, EntryId};
@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 /// A priority is the class of the work times this value, plus the severity. Lower priorities go
 /// first.
-const CLASS: u8 = 8;
+const CLASS_STRIDE: u8 = 8;
 /// Other automation has no severity. It goes behind the agents' actions of the same class.
 const NO_SEVERITY: u8 = 5;
 
@@ -32,7 +32,7 @@ pub(crate) fn priority(settings: &Settings, entry: &Entry) -> u8 {
         AgentKind::Sre => settings.priorities.repair,
         AgentKind::FinOps => settings.priorities.savings,
     };
-    class * CLASS + entry.view.severity.number()
+    class * CLASS_STRIDE + entry.view.severity.number()
 }
 
 /// Returns the priority of a request by other automation.
@@ -42,21 +42,21 @@ pub(crate) const fn priority_of_request(settings: &Settings, wanted: LeasePriori
         LeasePriority::Repair => settings.priorities.repair,
         LeasePriority::Savings => settings.priorities.savings,
     };
-    class * CLASS + NO_SEVERITY
+    class * CLASS_STRIDE + NO_SEVERITY
 }
 
 /// Returns true if the waiter can preempt the holder. That is the case if its class goes first, or
 /// if both are actions of agents in one class and the waiter's is more severe.
 const fn preempts(waiter: u8, holder: u8) -> bool {
-    let (waits, holds) = (waiter / CLASS, holder / CLASS);
-    waits < holds || (waits == holds && waiter < holder && holder % CLASS != NO_SEVERITY)
+    let (waits, holds) = (waiter / CLASS_STRIDE, holder / CLASS_STRIDE);
+    waits < holds || (waits == holds && waiter < holder && holder % CLASS_STRIDE != NO_SEVERITY)
 }
 
 /// Adds an entry to the queue, behind the waiters of the same priority.
-pub(crate) fn wait(state: &mut State, id: &EntryId) {
+pub(crate) fn enqueue(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else { return };
     let waiter = Waiter {
-        asker: Asker::Entry(id.clone()),
+        asker: WaiterId::Entry(id.clone()),
         scopes: entry.scopes(),
         priority: priority(&state.settings, entry),
         since: state.now(),
@@ -68,21 +68,21 @@ pub(crate) fn wait(state: &mut State, id: &EntryId) {
 
 /// Returns how many waiters ahead of the entry want one of its scopes.
 pub(crate) fn position(state: &State, id: &EntryId) -> u32 {
-    state.waiting.position(&Asker::Entry(id.clone()))
+    state.waiting.position(&WaiterId::Entry(id.clone()))
 }
 
 /// Returns true if the action can start now: it is next in the queue, its scopes are free, the
 /// facts are current, and no other action is in progress on its target. If not, the entry waits,
 /// because all of these obstacles end by themselves.
-pub(crate) fn may_go(state: &State, entry: &Entry) -> bool {
+pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
     let scopes = entry.scopes();
-    let asker = Asker::Entry(entry.id().clone());
+    let asker = WaiterId::Entry(entry.id().clone());
     let first = state.waiting.is_first_asker(&asker) || (state.waiting.find(&asker).is_none() && !state.waiting.wants_any(&scopes));
     if !first || !state.leases.all_free(&scopes) {
         return false;
     }
     if entry.is_undo() {
-        // The budget may be taken or the facts too old. Both end by themselves.
+        // The budget may be exhausted or the facts stale. Both conditions are temporary.
         return undo::lacks_budget(state, entry).is_none();
     }
     let cluster = entry.cluster();
@@ -106,10 +106,10 @@ fn target_is_busy(state: &State, entry: &Entry) -> bool {
 /// It only looks at scopes that the command can have affected: scopes that were released or whose
 /// queue changed, scopes that entries wait for (entries also wait for facts), and scopes whose
 /// holder has a notice (its grace period may be over).
-pub(crate) fn grant_what_is_free(state: &mut State) {
+pub(crate) fn grant_free_scopes(state: &mut State) {
     withdraw_notices(state);
     let mut look: BTreeSet<Scope> = state.waiting.scopes_of_entries().collect();
-    for id in state.leases.noticed() {
+    for id in state.leases.under_notice() {
         look.extend(state.leases.get(id).into_iter().flat_map(|l| l.scopes.iter().map(|(s, _)| s.clone())));
     }
     let mut heads = BTreeSet::new();
@@ -117,7 +117,7 @@ pub(crate) fn grant_what_is_free(state: &mut State) {
         // Every grant and every preemption changes queues, but it also removes a waiter or a
         // holder, so the loop ends.
         look.append(&mut state.leases.take_freed());
-        look.append(&mut state.waiting.take_moved());
+        look.append(&mut state.waiting.take_changed_scopes());
         heads.extend(look.iter().filter_map(|scope| state.waiting.head(scope)));
         look.clear();
         let Some(first) = heads.pop_first() else { return };
@@ -127,7 +127,7 @@ pub(crate) fn grant_what_is_free(state: &mut State) {
 
 /// Withdraws notices whose waiter is gone. The next waiter causes its own notice.
 fn withdraw_notices(state: &mut State) {
-    for id in state.leases.noticed() {
+    for id in state.leases.under_notice() {
         let Some(lease) = state.leases.get(id) else { continue };
         let holds = holders_priority(state, lease);
         let heads = lease.scopes.iter().filter_map(|(scope, _)| state.waiting.head(scope)).filter_map(|rank| state.waiting.get(rank));
@@ -160,12 +160,12 @@ fn serve(state: &mut State, rank: Rank) {
         return;
     }
     match &waiter.asker {
-        Asker::Entry(id) => match state.entries.get(id) {
-            Some(entry) if may_go(state, entry) => grant(state, &id.clone(), waiter.starved),
+        WaiterId::Entry(id) => match state.entries.get(id) {
+            Some(entry) if can_start(state, entry) => grant(state, &id.clone(), waiter.starved),
             Some(_) => {}
             None => drop(state.waiting.leave(&waiter.asker)),
         },
-        Asker::Request { .. } => offer(state, &waiter),
+        WaiterId::Request { .. } => offer(state, &waiter),
     }
 }
 
@@ -221,7 +221,7 @@ fn preempt(state: &mut State, id: LeaseId) {
 
 /// Permits a queued entry whose scopes are free, after checking all limits again.
 fn grant(state: &mut State, id: &EntryId, starved: bool) {
-    state.waiting.leave(&Asker::Entry(id.clone()));
+    state.waiting.leave(&WaiterId::Entry(id.clone()));
     let Some(mut entry) = state.entries.get(id).cloned() else { return };
     let severity = admission::severity_now(state, &entry);
     let cost = admission::cost_now(state, &entry);
@@ -230,8 +230,8 @@ fn grant(state: &mut State, id: &EntryId, starved: bool) {
         entry.view.cost_pods = cost;
     }
     let mut broken = admission::broken_limits(state, &entry);
-    if !entry.is_undo() && phase::allowed(state, &entry) == Phase::Observe {
-        broken.push(phase::only_observes(&entry));
+    if !entry.is_undo() && phase::effective(state, &entry) == Phase::Observe {
+        broken.push(phase::observe_violation(&entry));
     }
     if !broken.is_empty() {
         let _ = ledger::step_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken);
@@ -253,10 +253,10 @@ fn grant(state: &mut State, id: &EntryId, starved: bool) {
 /// repeats the request. Until then the lease lasts only as long as the place in the queue would
 /// have, so a client that has died does not delay the others any longer.
 fn offer(state: &mut State, waiter: &Waiter) {
-    let (Asker::Request { principal, request }, Some(place)) = (&waiter.asker, waiter.place) else { return };
+    let (WaiterId::Request { principal, request }, Some(place)) = (&waiter.asker, waiter.place) else { return };
     state.waiting.leave(&waiter.asker);
     let first_ttl_ms = place.ttl_ms.min(state.settings.lease_ttl_ms);
-    let terms = Terms {
+    let terms = LeaseTerms {
         expires_at: place.lapses_at,
         ttl_ms: place.ttl_ms,
         priority: waiter.priority,

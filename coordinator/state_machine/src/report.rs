@@ -16,7 +16,7 @@ use picket_core::outcome::Report;
 /// can land any more. All other reports are only written to the audit log.
 pub(crate) fn report(state: &mut State, id: &EntryId, actuator_epoch: u64, report: &Report) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown(id)] };
+        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
     };
     let current = state.clusters.get(entry.cluster()).map_or(0, |b| b.actuator_epoch);
     if current == 0 || actuator_epoch != current {
@@ -37,14 +37,14 @@ pub(crate) fn report(state: &mut State, id: &EntryId, actuator_epoch: u64, repor
     }
     let keep = report.clone();
     let done = match report {
-        Report::Applied { .. } => ledger::step_with(state, id, LedgerEvent::Applied, |e| take(e, keep)),
-        Report::NoEffect { .. } => ledger::step_with(state, id, LedgerEvent::ProvenAbsent, |e| take(e, keep)),
+        Report::Applied { .. } => ledger::step_with(state, id, LedgerEvent::Applied, |e| store_report(e, keep)),
+        Report::NoEffect { .. } => ledger::step_with(state, id, LedgerEvent::ProvenAbsent, |e| store_report(e, keep)),
         Report::CannotTell { .. } => {
             if let Some(entry) = state.entries.get_mut(id) {
-                take(entry, keep);
+                store_report(entry, keep);
             }
             let undoable = state.entries.get(id).is_some_and(|e| e.undoable().is_some());
-            if undoable && undo::may_begin(state, id).is_ok() {
+            if undoable && undo::check_can_begin(state, id).is_ok() {
                 undo::begin(state, id, LedgerEvent::PartlyLanded)
             } else {
                 ledger::step(state, id, LedgerEvent::CannotTell)
@@ -54,7 +54,7 @@ pub(crate) fn report(state: &mut State, id: &EntryId, actuator_epoch: u64, repor
     done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
 }
 
-fn take(entry: &mut Entry, report: Report) {
+fn store_report(entry: &mut Entry, report: Report) {
     entry.view.fenced = report.is_fenced();
     entry.view.report = Some(report);
 }

@@ -15,7 +15,7 @@ use crate::dedupe::Dedupe;
 use crate::entry::Entry;
 use crate::lease::Holder;
 use crate::planted::{Fault, is_planted};
-use crate::propose::blank;
+use crate::propose::new_entry;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::token::{RESTORE_EPOCH_MAX, Tokens};
@@ -73,7 +73,7 @@ pub(crate) struct Restore {
 /// Whether the journal of a cluster's actuator was read after a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Journal {
+pub(crate) enum JournalStatus {
     /// The journal is not needed.
     #[default]
     NotNeeded,
@@ -118,7 +118,7 @@ impl State {
             book.released_at = Some(now);
             book.fence_stop_epoch = 0;
             if book.needs_fence {
-                book.journal = Journal::Missing;
+                book.journal = JournalStatus::Missing;
             }
         }
         if !is_planted(Fault::OldPermitAfterRestore) {
@@ -142,7 +142,7 @@ impl State {
 }
 
 /// Returns the violation that blocks permits, claims and undos until the restore is released.
-pub(crate) fn forbids(state: &State) -> Option<Violation> {
+pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
     let restore = state.restore.as_ref().filter(|_| !is_planted(Fault::OldPermitAfterRestore))?;
     let mut missing = missing(state);
     missing.push("a person must release it".to_owned());
@@ -170,7 +170,7 @@ pub(crate) fn missing(state: &State) -> Vec<String> {
 /// Returns the restore as clients see it.
 pub(crate) fn view(state: &State) -> Option<RestoreView> {
     let restore = state.restore.as_ref()?;
-    let journals = state.clusters.iter().filter(|(_, book)| book.journal == Journal::Missing);
+    let journals = state.clusters.iter().filter(|(_, book)| book.journal == JournalStatus::Missing);
     Some(RestoreView {
         by: restore.by.clone(),
         since: restore.since,
@@ -216,7 +216,7 @@ pub(crate) fn upload(state: &mut State, who: &Principal, actuator_epoch: u64, ac
         let known = state.entries.get(id).filter(|e| e.cluster() == cluster && e.view.digest == act.claim.digest && e.was_claimed());
         match (known.map(|e| e.view.state), &act.report) {
             // A late report is passed on too, because it may confirm the fence.
-            (Some(_), Some(said)) => drop(report::report(state, id, actuator_epoch, said)),
+            (Some(_), Some(journaled)) => drop(report::report(state, id, actuator_epoch, journaled)),
             // The actuator is still finding out what happened.
             (Some(EntryState::Claimed), None) => {
                 let until = state.now().plus_ms(state.settings.act_deadline_ms);
@@ -226,7 +226,7 @@ pub(crate) fn upload(state: &mut State, who: &Principal, actuator_epoch: u64, ac
             // The action had no effect, and it can no longer have one.
             (None, Some(Report::NoEffect { .. })) => {}
             (None, _) => {
-                if let Err(refused) = take_in(state, cluster, act) {
+                if let Err(refused) = import_unknown_claim(state, cluster, act) {
                     return refused;
                 }
             }
@@ -240,7 +240,7 @@ pub(crate) fn upload(state: &mut State, who: &Principal, actuator_epoch: u64, ac
 
 /// Adds an action of the lost group that this ledger does not know as claimed. Its result is
 /// unknown, so a person must decide.
-fn take_in(state: &mut State, cluster: &ClusterName, act: &JournaledAct) -> Result<(), Reply> {
+fn import_unknown_claim(state: &mut State, cluster: &ClusterName, act: &JournaledAct) -> Result<(), Reply> {
     let id = &act.claim.entry;
     if act.work.action().service.cluster != *cluster {
         return Err(Reply::refused(LimitRule::Malformed, format!("{id} is not an act on {cluster}")));
@@ -251,7 +251,7 @@ fn take_in(state: &mut State, cluster: &ClusterName, act: &JournaledAct) -> Resu
         if open >= max {
             return Err(bounds::refuse("entries_open_max", open, max, "entries are open (resolve some, then the journal is read on)"));
         }
-        let mut entry = blank(id.clone(), act.work.clone(), (*act.proposal).clone());
+        let mut entry = new_entry(id.clone(), act.work.clone(), (*act.proposal).clone());
         entry.view.state = EntryState::Indeterminate;
         entry.view.paging = true;
         entry.view.claim = Some(act.claim.clone());
@@ -261,16 +261,16 @@ fn take_in(state: &mut State, cluster: &ClusterName, act: &JournaledAct) -> Resu
         entry.view.report.clone_from(&act.report);
         let scopes = entry.scopes();
         if state.leases.all_free(&scopes) {
-            let terms = lease::of_the_ledger(state, false);
+            let terms = lease::entry_terms(state, false);
             entry.view.tokens = lease::grant(state, Holder::Entry(id.clone()), &scopes, terms);
         }
-        ledger::make(state, entry);
+        ledger::insert(state, entry);
     }
-    note_unknown(state, id);
+    record_unknown_action(state, id);
     Ok(())
 }
 
-fn note_unknown(state: &mut State, id: &EntryId) {
+fn record_unknown_action(state: &mut State, id: &EntryId) {
     let Some(restore) = &mut state.restore else { return };
     if restore.unknown.contains(id) {
         return;
@@ -284,7 +284,7 @@ fn note_unknown(state: &mut State, id: &EntryId) {
 /// Marks a journal as read or waived. Claims that it did not mention become Indeterminate.
 fn settle_journal(state: &mut State, cluster: &ClusterName) {
     if let Some(book) = state.clusters.get_mut(cluster) {
-        book.journal = Journal::Settled;
+        book.journal = JournalStatus::Settled;
     }
     let unnamed = state
         .open
@@ -304,7 +304,7 @@ fn settle_journal(state: &mut State, cluster: &ClusterName) {
 /// Continues without the journal of a cluster, at a person's request.
 pub(crate) fn waive(state: &mut State, cluster: &ClusterName) -> Reply {
     match state.clusters.get(cluster).map(|b| b.journal.clone()) {
-        Some(Journal::Missing) if state.restore.is_some() => {
+        Some(JournalStatus::Missing) if state.restore.is_some() => {
             settle_journal(state, cluster);
             Reply::Done
         }

@@ -1,7 +1,6 @@
-//! Selects diagnoses that a person must judge. The id of the incident decides, so that nobody can
-//! choose. A diagnosis that is not judged in time counts as wrong (docs/autonomy.md).
+//! Selects diagnoses that a person must judge. A hash of the incident id decides, which prevents cherry-picking. A diagnosis that is not judged in time counts as wrong (docs/autonomy.md).
 
-use crate::phase::{self, Judged};
+use crate::phase::{self, Judgement};
 use crate::state::State;
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, IncidentId};
@@ -12,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// Number of days in which a person can judge a diagnosis.
-const DAYS: i64 = 7;
+const JUDGEMENT_DAYS: i64 = 7;
 /// Maximum number of diagnoses that wait for a judgement. While it is reached, no further ones are
 /// selected.
 const WAITING_MAX: usize = 4096;
@@ -22,10 +21,10 @@ const SHOWN_MAX: usize = 100;
 /// Diagnoses that wait for a judgement, ordered by deadline, because every command checks the first
 /// one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Sample(VecDeque<Due>);
+pub(crate) struct Sample(VecDeque<PendingJudgement>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Due {
+struct PendingJudgement {
     incident: IncidentId,
     agent: AgentKind,
     cause: String,
@@ -34,31 +33,31 @@ struct Due {
 
 /// Returns true for one in `one_in` incidents, evenly distributed. The result for an incident never
 /// changes.
-fn is_drawn(incident: &IncidentId, one_in: u32) -> bool {
+fn is_sampled(incident: &IncidentId, one_in: u32) -> bool {
     let digest = Digest::of(incident.as_str().as_bytes());
     u32::from_str_radix(&digest.0[..8], 16).is_ok_and(|drawn| drawn % one_in == 0)
 }
 
 /// Selects the diagnosis of a proposal, if its incident is drawn.
-pub(crate) fn note(state: &mut State, proposal: &Proposal) {
+pub(crate) fn select(state: &mut State, proposal: &Proposal) {
     let incident = &proposal.incident;
     // A replayed incident is no evidence, whether the diagnosis is right or wrong.
-    if proposal.replay || !is_drawn(incident, state.settings.judge_one_in) || state.phases.sample.0.len() >= WAITING_MAX {
+    if proposal.replay || !is_sampled(incident, state.settings.judge_one_in) || state.phases.sample.0.len() >= WAITING_MAX {
         return;
     }
     if state.phases.sample.0.iter().all(|due| due.incident != *incident) {
-        let by = state.now().plus_ms(DAYS.saturating_mul(state.settings.episode_ms));
-        state.phases.sample.0.push_back(Due { incident: incident.clone(), agent: proposal.agent, cause: proposal.cause.to_string(), by });
+        let by = state.now().plus_ms(JUDGEMENT_DAYS.saturating_mul(state.settings.episode_ms));
+        state.phases.sample.0.push_back(PendingJudgement { incident: incident.clone(), agent: proposal.agent, cause: proposal.cause.to_string(), by });
     }
 }
 
 /// Removes a diagnosis that was judged.
-pub(crate) fn answered(state: &mut State, incident: &IncidentId) {
+pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
     state.phases.sample.0.retain(|due| due.incident != *incident);
 }
 
 /// Removes the diagnoses of an agent whose evidence starts again.
-pub(crate) fn forget(state: &mut State, agent: AgentKind) {
+pub(crate) fn clear_agent(state: &mut State, agent: AgentKind) {
     state.phases.sample.0.retain(|due| due.agent != agent);
 }
 
@@ -67,8 +66,8 @@ pub(crate) fn expire(state: &mut State) {
     let now = state.now();
     while let Some(due) = state.phases.sample.0.pop_front_if(|due| due.by <= now) {
         let episode = format!("unanswered/{}", due.incident);
-        let judged = Judged { agent: due.agent, episode: &episode, cause: &due.cause, diagnosed: true, stated: None, correct: false };
-        let _ = phase::count(state, judged);
+        let judged = Judgement { agent: due.agent, episode: &episode, cause: &due.cause, diagnosed: true, stated: None, correct: false };
+        let _ = phase::count_episode(state, judged);
     }
 }
 
@@ -88,9 +87,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_in_so_many_is_drawn() {
-        let drawn = (0..10_000).filter(|n| is_drawn(&format!("incident-{n}").into(), 5)).count();
+    fn samples_at_configured_rate() {
+        let drawn = (0..10_000).filter(|n| is_sampled(&format!("incident-{n}").into(), 5)).count();
         assert!((1_850..2_150).contains(&drawn), "{drawn}");
-        assert!(is_drawn(&"any".into(), 1));
+        assert!(is_sampled(&"any".into(), 1));
     }
 }

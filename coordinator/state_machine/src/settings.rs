@@ -1,6 +1,6 @@
 //! Settings that all nodes must share. They are part of the state.
 
-use crate::caution::REMEMBERED_MAX;
+use crate::history_limits::RECENT_ACTIONS_MAX;
 use picket_core::freeze::Freeze;
 use picket_core::ids::AgentKind;
 use picket_core::limits::LimitRules;
@@ -192,7 +192,7 @@ pub enum SettingsError {
     Class(&'static str),
     #[error("at most {CAPS_MAX} caps, {FREEZES_MAX} freezes and 4 severities")]
     TooMany,
-    #[error("{0} must be 1 to {REMEMBERED_MAX}")]
+    #[error("{0} must be 1 to {RECENT_ACTIONS_MAX}")]
     Count(&'static str),
     /// Names a setting, its minimum, and the reason for it.
     #[error("{0} must be at least {1}: {2}")]
@@ -243,7 +243,7 @@ impl Settings {
         for (name, count) in
             [("limits.max_actions_per_hour", self.limits.max_actions_per_hour), ("limits.breaker_failures", self.limits.breaker_failures)]
         {
-            if !(1..=REMEMBERED_MAX).contains(&(count as usize)) {
+            if !(1..=RECENT_ACTIONS_MAX).contains(&(count as usize)) {
                 return Err(SettingsError::Count(name));
             }
         }

@@ -1,6 +1,6 @@
 //! The format of the state in snapshots and backups.
 //!
-//! It is JSON. From the second rule level on, a header line stands before the state. Versions of
+//! It is JSON. From the second rule level on, a header line precedes the state. Versions of
 //! Picket without rule levels cannot read the header and stop. Otherwise they would ignore the
 //! fields that they do not know, and decide by older rules.
 
@@ -24,12 +24,12 @@ pub struct UnknownLevel(pub RuleLevel);
 
 /// The header line.
 #[derive(Serialize, Deserialize)]
-struct Head {
+struct Header {
     rule_level: RuleLevel,
 }
 
 /// Start of the header. The JSON of a state never starts like this.
-const HEAD: &[u8] = br#"{"rule_level":"#;
+const HEADER_PREFIX: &[u8] = br#"{"rule_level":"#;
 
 /// Writes a state, or the result of [`State::frozen`].
 ///
@@ -38,7 +38,7 @@ const HEAD: &[u8] = br#"{"rule_level":"#;
 pub fn write(state: &impl Serialize, level: RuleLevel) -> Result<Vec<u8>, serde_json::Error> {
     let mut text = Vec::new();
     if level > RuleLevel::FIRST {
-        serde_json::to_writer(&mut text, &Head { rule_level: level })?;
+        serde_json::to_writer(&mut text, &Header { rule_level: level })?;
         text.push(b'\n');
     }
     serde_json::to_writer(&mut text, state)?;
@@ -51,10 +51,10 @@ pub fn write(state: &impl Serialize, level: RuleLevel) -> Result<Vec<u8>, serde_
 /// Returns an error if the text is not a state, or if a newer version wrote it.
 pub fn read(text: &[u8]) -> Result<State, SnapshotError> {
     let mut state = text;
-    if text.starts_with(HEAD) {
+    if text.starts_with(HEADER_PREFIX) {
         let end = text.iter().position(|byte| *byte == b'\n').unwrap_or(text.len());
         let (head, rest) = text.split_at(end);
-        let Head { rule_level } = serde_json::from_slice(head)?;
+        let Header { rule_level } = serde_json::from_slice(head)?;
         rule_level.known()?;
         state = rest;
     }
@@ -70,7 +70,7 @@ mod tests {
     use crate::settings::Settings;
 
     #[test]
-    fn a_state_of_the_first_level_is_written_as_before_levels() {
+    fn first_level_has_no_header() {
         let state = State::new(Settings::default());
         let text = write(&state, state.rule_level()).unwrap();
         assert_eq!(text, serde_json::to_vec(&state).unwrap());
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_of_a_later_level_is_no_state_to_older_programs() {
+    fn older_versions_cannot_read_later_levels() {
         let mut state = State::new(Settings::default());
         level::raise(&mut state, RuleLevel::NEWEST.0);
         let text = write(&state, state.rule_level()).unwrap();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_of_a_newer_program_is_refused_with_the_reason() {
+    fn rejects_unknown_level() {
         let mut state = State::new(Settings::default());
         let newer = RuleLevel(RuleLevel::NEWEST.0 + 1);
         level::raise(&mut state, newer.0);

@@ -5,7 +5,7 @@ use crate::clock::Clock;
 use crate::dedupe::Dedupe;
 use crate::denials::Denials;
 use crate::entry::Entry;
-use crate::facts::ClusterBook;
+use crate::facts::ClusterRecord;
 use crate::lease::Leases;
 use crate::ledger::ChangeLog;
 use crate::level::{self, RuleLevel};
@@ -16,9 +16,9 @@ use crate::reply::{Reply, Response};
 use crate::restore::Restore;
 use crate::settings::Settings;
 use crate::token::{COUNTER_MAX, Tokens};
-use crate::waiting::Line;
+use crate::waiting::WaitQueue;
 use crate::{
-    approval, authority, bounds, caution, claim, edge, epochs, expiry, facts, foreign, grade, members, phase, policy, propose, queue,
+    approval, authority, bounds, history_limits, claim, validation, epochs, expiry, facts, foreign, grade, members, phase, policy, propose, queue,
     report, restore,
 };
 use crate::{stop, undo, withdraw};
@@ -47,10 +47,10 @@ pub struct State {
     pub(crate) entries_made: u64,
     pub(crate) log: ChangeLog,
     pub(crate) leases: Leases,
-    #[serde(serialize_with = "planted::line_in_snapshot")]
-    pub(crate) waiting: Line,
+    #[serde(serialize_with = "planted::queue_in_snapshot")]
+    pub(crate) waiting: WaitQueue,
     pub(crate) cooldowns: BTreeMap<ServiceId, BTreeMap<RemediationKind, Timestamp>>,
-    pub(crate) clusters: BTreeMap<ClusterName, ClusterBook>,
+    pub(crate) clusters: BTreeMap<ClusterName, ClusterRecord>,
     pub(crate) phases: Phases,
     pub(crate) stop: StopView,
     pub(crate) violations: BTreeMap<Invariant, u64>,
@@ -92,13 +92,13 @@ impl State {
             entries_made: 0,
             log: ChangeLog::default(),
             leases: Leases::default(),
-            waiting: Line::default(),
+            waiting: WaitQueue::default(),
             cooldowns: BTreeMap::new(),
             clusters: BTreeMap::new(),
             phases: Phases::default(),
             stop: StopView::default(),
-            violations: level::first_counters(),
-            reported: level::first_counters(),
+            violations: level::initial_counters(),
+            reported: level::initial_counters(),
             policy_version: 0,
             backup_revision: 0,
             restore: None,
@@ -154,7 +154,7 @@ impl State {
     pub(crate) fn end_command(&mut self) -> Vec<EntryId> {
         self.leases.forget_tokens(self.settings.tokens_remembered_max);
         self.leases.take_freed();
-        self.waiting.take_moved();
+        self.waiting.take_changed_scopes();
         std::mem::take(&mut self.changed)
     }
 
@@ -163,7 +163,7 @@ impl State {
         self.violations.values().sum::<u64>().saturating_sub(self.reported.values().sum())
     }
 
-    /// Counts a violated invariant. [`phase::own_violations`] demotes the agents after the command.
+    /// Counts a violated invariant. [`phase::demote_on_internal_violation`] demotes the agents after the command.
     pub(crate) fn count_violation(&mut self, invariant: Invariant) {
         *self.violations.entry(invariant).or_insert(0) += 1;
     }
@@ -175,53 +175,53 @@ impl State {
 /// of a deposed leader changes nothing, and its answer is not stored, so the client can send the
 /// same request again to the new leader.
 #[must_use]
-pub fn apply(state: &mut State, said: &Attributed, at: Timestamp) -> Response {
-    let (principal, request, command) = (&said.principal, &said.request.request_id, &said.request.command);
+pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Response {
+    let (principal, request, command) = (&attributed.principal, &attributed.request.request_id, &attributed.request.command);
     let nothing = |answer| Response { answer, changed: Vec::new() };
     planted::remember_for_stale_reads(state);
-    if state.clock.is_deposed(said.proposer) && !(is_planted(Fault::ExpiryByDeposed) && matches!(command, Command::Tick)) {
+    if state.clock.is_deposed(attributed.proposer) && !(is_planted(Fault::ExpiryByDeposed) && matches!(command, Command::Tick)) {
         return nothing(Reply::refused(LimitRule::Deposed, "another node has led since this was put into the log: send it again"));
     }
     let at = planted::clock_of_this_node(state, at);
-    let given_back_ms = state.clock.advance(said.proposer, command, at, state.settings.clock_jump_ms);
-    if given_back_ms > 0 {
-        state.leases.postpone(given_back_ms);
-        state.waiting.postpone(given_back_ms);
+    let extension_ms = state.clock.advance(attributed.proposer, command, at, state.settings.clock_jump_ms);
+    if extension_ms > 0 {
+        state.leases.postpone(extension_ms);
+        state.waiting.postpone(extension_ms);
     }
     if let Some(first) = state.dedupe.find(principal, request) {
         return nothing(first.clone());
     }
-    if let Err(why) = edge::check_request(request) {
+    if let Err(why) = validation::check_request(request) {
         return nothing(Reply::refused(LimitRule::Malformed, why));
     }
     let now = state.now();
     // These commands can be repeated without harm. Storing their answers would only displace
     // others.
     let idempotent = matches!(command, Command::Tick | Command::ForgetAnswers { .. });
-    if !idempotent && let Err(full) = state.dedupe.room(principal, now, &state.settings) {
+    if !idempotent && let Err(full) = state.dedupe.ensure_capacity(principal, now, &state.settings) {
         return nothing(Reply::Refused { violations: vec![full] });
     }
     let before = state.own_violations();
     // Deadlines that have passed take effect before the command.
     expiry::expire(state);
-    let heard = authority::may_say(state, principal, command).and_then(|()| edge::check_command(command));
-    let answer = match heard {
+    let checked = authority::authorize(state, principal, command).and_then(|()| validation::check_command(command));
+    let answer = match checked {
         Err(violation) => Reply::Refused { violations: vec![violation] },
-        Ok(()) if state.tokens.are_spent() && takes_a_token(command) => {
+        Ok(()) if state.tokens.is_exhausted() && needs_token(command) => {
             bounds::refuse("tokens", COUNTER_MAX as usize, COUNTER_MAX as usize, "tokens of this restore epoch are spent: restore a backup")
         }
-        Ok(()) => carry_out(state, said),
+        Ok(()) => dispatch(state, attributed),
     };
-    queue::grant_what_is_free(state);
-    phase::own_violations(state, before);
+    queue::grant_free_scopes(state);
+    phase::demote_on_internal_violation(state, before);
     // A client that waits repeats the same request, and must then get a new answer.
     if !idempotent && !matches!(answer, Reply::Waiting { .. }) {
-        state.dedupe.keep(principal, request, &answer, now);
+        state.dedupe.insert(principal, request, &answer, now);
     }
     Response { answer, changed: state.end_command() }
 }
 
-const fn takes_a_token(command: &Command) -> bool {
+const fn needs_token(command: &Command) -> bool {
     matches!(
         command,
         Command::Propose { .. }
@@ -232,9 +232,9 @@ const fn takes_a_token(command: &Command) -> bool {
     )
 }
 
-fn carry_out(state: &mut State, said: &Attributed) -> Reply {
-    let who = &said.principal;
-    match &said.request.command {
+fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
+    let who = &attributed.principal;
+    match &attributed.request.command {
         Command::Propose { proposal } => propose::propose(state, proposal, None),
         Command::ProposeRuled { proposal, ruled } => propose::propose(state, proposal, Some(ruled)),
         Command::Refresh { entry, digest, evidence_echo } => approval::refresh(state, entry, digest, *evidence_echo),
@@ -247,7 +247,7 @@ fn carry_out(state: &mut State, said: &Attributed) -> Reply {
         Command::Claim { claim } => claim::claim(state, claim),
         Command::Report { entry, actuator_epoch, report } => report::report(state, entry, *actuator_epoch, report),
         Command::FenceRaised { actuator_epoch, stop_epoch } => epochs::fence_raised(state, who, *actuator_epoch, *stop_epoch),
-        Command::ForeignEvidence { entry, observer_epoch, evidence } => foreign::note(state, entry, *observer_epoch, evidence),
+        Command::ForeignEvidence { entry, observer_epoch, evidence } => foreign::record_evidence(state, entry, *observer_epoch, evidence),
         Command::Grade { entry, observer_epoch, outcome } => grade::grade(state, entry, *observer_epoch, outcome),
         Command::Undo { entry, stop_epoch } => undo::by_human(state, entry, *stop_epoch),
         Command::Resolve { entry, resolution } => undo::resolve(state, entry, *resolution),
@@ -258,12 +258,12 @@ fn carry_out(state: &mut State, said: &Attributed) -> Reply {
         Command::ReportViolation { invariant, agent, detail } => phase::violation_reported(state, who, *invariant, *agent, detail),
         Command::AcquireLease { scopes, ttl_ms } => automation::acquire(state, who, scopes, *ttl_ms),
         Command::QueueLease { scopes, ttl_ms, priority } => {
-            automation::queue_up(state, who, &said.request.request_id, scopes, *ttl_ms, *priority)
+            automation::acquire_or_queue(state, who, &attributed.request.request_id, scopes, *ttl_ms, *priority)
         }
         Command::RenewLease { scope, token, ttl_ms } => automation::renew(state, who, scope, *token, *ttl_ms),
         Command::ReleaseLease { scope, token } => automation::release(state, who, scope, *token),
         Command::ForgetAnswers { requests } => {
-            state.dedupe.forget_these(who, requests);
+            state.dedupe.remove_acknowledged(who, requests);
             Reply::Done
         }
         Command::SetPolicy { policy } => policy::set(state, policy),
@@ -272,11 +272,11 @@ fn carry_out(state: &mut State, said: &Attributed) -> Reply {
         Command::BackupTaken { revision } => restore::backup_taken(state, *revision),
         Command::WaiveJournal { cluster, .. } => restore::waive(state, cluster),
         Command::RetireCluster { cluster, .. } => restore::retire(state, cluster),
-        Command::ResetBreaker { cluster, .. } => caution::reset(state, who, cluster),
+        Command::ResetBreaker { cluster, .. } => history_limits::reset(state, who, cluster),
         Command::ChangeMembers { change } => members::change(state, who, change),
         Command::RaiseRules { level } => level::raise(state, *level),
         Command::Tick => {
-            expiry::forget(state);
+            expiry::prune(state);
             Reply::Done
         }
     }

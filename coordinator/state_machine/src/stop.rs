@@ -28,7 +28,7 @@ pub(crate) fn stop(state: &mut State, who: &Principal, keep_undos: bool) -> Repl
     for id in open {
         let Some(entry) = state.entries.get(&id).filter(|e| e.is_before_claim()) else { continue };
         if keep_undos && entry.is_undo() {
-            live_on(state, &id);
+            reissue_undo(state, &id);
         } else if !(is_planted(Fault::ClaimWithoutStopEpoch) && entry.view.state == EntryState::Permitted) {
             let _ = ledger::step(state, &id, LedgerEvent::Cancel);
         }
@@ -41,11 +41,11 @@ pub(crate) fn stop(state: &mut State, who: &Principal, keep_undos: bool) -> Repl
 
 /// Lets an undo continue under the new stop epoch, because STOP was set with `keep_undos`. It needs
 /// new tokens, because the fences refuse the old ones.
-fn live_on(state: &mut State, id: &EntryId) {
+fn reissue_undo(state: &mut State, id: &EntryId) {
     let Some(mut entry) = state.entries.get(id).cloned() else { return };
     let Some(expires_at) = entry.permit.as_ref().map(|p| p.expires_at) else { return };
     for scope in entry.scopes() {
-        state.leases.end_of_entry(&scope, id);
+        state.leases.release_if_held_by(&scope, id);
     }
     permitted::issue(state, &mut entry, false);
     if let Some(permit) = &mut entry.permit {

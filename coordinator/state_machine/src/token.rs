@@ -39,7 +39,7 @@ impl Tokens {
     }
 
     /// Returns true if new requests must be refused. Actions in progress still get tokens.
-    pub(crate) const fn are_spent(self) -> bool {
+    pub(crate) const fn is_exhausted(self) -> bool {
         self.counter >= COUNTER_MAX
     }
 

@@ -4,7 +4,7 @@ use crate::authority;
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
-use crate::propose::blank;
+use crate::propose::new_entry;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{bounds, budget, facts, ledger, permitted, queue, restore, stop};
@@ -17,8 +17,8 @@ use picket_core::outcome::{Receipt, Report};
 use picket_core::proposal::Work;
 
 /// Checks whether an undo of this entry can start now, and returns the reason if not.
-pub(crate) fn may_begin(state: &State, id: &EntryId) -> Result<(), Violation> {
-    let Some(entry) = state.entries.get(id) else { return Err(authority::unknown(id)) };
+pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violation> {
+    let Some(entry) = state.entries.get(id) else { return Err(authority::unknown_entry(id)) };
     let no = |rule, why: String| Err(Violation::new(rule, None, why));
     if entry.undoable().is_none() {
         let kind = entry.view.work.action().kind();
@@ -27,7 +27,7 @@ pub(crate) fn may_begin(state: &State, id: &EntryId) -> Result<(), Violation> {
     if entry.waits_for_fence() {
         return no(LimitRule::TargetBusy, format!("a write of {id} may still be on its way: its fence is not confirmed yet"));
     }
-    if let Some(violation) = restore::forbids(state) {
+    if let Some(violation) = restore::blocking_violation(state) {
         return Err(violation);
     }
     if state.stop.set && !state.stop.keep_undos {
@@ -76,16 +76,16 @@ fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Violation> {
 }
 
 /// Checks whether a settled action can still be undone. Its entry stays settled, and the undo reserves its own budget.
-pub(crate) fn may_begin_late(state: &State, id: &EntryId) -> Result<(), Violation> {
-    let Some(entry) = state.entries.get(id) else { return Err(authority::unknown(id)) };
+pub(crate) fn check_can_begin_late(state: &State, id: &EntryId) -> Result<(), Violation> {
+    let Some(entry) = state.entries.get(id) else { return Err(authority::unknown_entry(id)) };
     let child = entry.view.child.as_ref().and_then(|child| state.entries.get(child));
     if let Some(child) = child.filter(|child| matches!(child.view.report, Some(Report::Applied { .. }))) {
         return Err(Violation::new(LimitRule::NotAllowed, None, format!("{} has taken {id} back already", child.id())));
     }
-    may_begin(state, id)
+    check_can_begin(state, id)
 }
 
-/// Creates the undo entry of a settled action. The caller has checked [`may_begin_late`].
+/// Creates the undo entry of a settled action. The caller has checked [`check_can_begin_late`].
 pub(crate) fn begin_late(state: &mut State, id: &EntryId) {
     let Some(parent) = state.entries.get(id).cloned() else { return };
     let Some(receipt) = parent.undoable().cloned() else { return };
@@ -97,7 +97,7 @@ pub(crate) fn begin_late(state: &mut State, id: &EntryId) {
     make_child(state, &parent, receipt, child_id);
 }
 
-/// Creates the undo entry. The caller has checked [`may_begin`].
+/// Creates the undo entry. The caller has checked [`check_can_begin`].
 pub(crate) fn begin(state: &mut State, id: &EntryId, event: LedgerEvent) -> Result<EntryState, ForbiddenTransition> {
     let Some(parent) = state.entries.get(id).cloned() else {
         return Err(ForbiddenTransition { from: EntryState::Expired, event });
@@ -113,8 +113,8 @@ pub(crate) fn begin(state: &mut State, id: &EntryId, event: LedgerEvent) -> Resu
     Ok(reached)
 }
 
-/// Follows the undo of a settled action, which stays settled. If the undo ends without effect, a person must look at the action [M14].
-pub(crate) fn tell_settled(state: &mut State, id: &EntryId, child: &EntryId, at: EntryState) {
+/// Updates a settled action when its undo changes state. The action stays settled, and pages an operator if the undo had no effect [M14].
+pub(crate) fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: EntryState) {
     use EntryState as S;
     let pages = match at {
         S::Observing => false,
@@ -129,8 +129,8 @@ pub(crate) fn tell_settled(state: &mut State, id: &EntryId, child: &EntryId, at:
         _ => child.view.why_not_done(),
     });
     let Some(entry) = state.entries.get_mut(id) else { return };
-    let said = Violation::new(LimitRule::NotPossible, None, why.unwrap_or_else(|| format!("{child} ended without effect")));
-    (entry.view.paging, entry.view.violations) = (pages, if pages { vec![said] } else { Vec::new() });
+    let reason = Violation::new(LimitRule::NotPossible, None, why.unwrap_or_else(|| format!("{child} ended without effect")));
+    (entry.view.paging, entry.view.violations) = (pages, if pages { vec![reason] } else { Vec::new() });
     ledger::record(state, id);
 }
 
@@ -146,7 +146,7 @@ pub(crate) fn lacks_budget(state: &State, entry: &Entry) -> Option<Violation> {
 
 fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: EntryId) {
     let id = parent.id();
-    let mut child = blank(child_id, Work::Undo { action: parent.view.work.action().clone(), receipt }, parent.view.proposal.clone());
+    let mut child = new_entry(child_id, Work::Undo { action: parent.view.work.action().clone(), receipt }, parent.view.proposal.clone());
     child.view.parent = Some(id.clone());
     child.view.severity = parent.view.severity;
     child.view.cost_pods = cost(state, parent);
@@ -155,7 +155,7 @@ fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: Ent
     // The undo takes over its parent's scopes with new tokens in the same command, so that no other
     // action can run between the action and its undo.
     for scope in child.scopes() {
-        state.leases.end_of_entry(&scope, id);
+        state.leases.release_if_held_by(&scope, id);
     }
     if state.leases.all_free(&child.scopes()) {
         permitted::issue(state, &mut child, false);
@@ -164,14 +164,14 @@ fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: Ent
         child.view.state = EntryState::Queued;
     }
     let queued = child.view.state == EntryState::Queued;
-    let child = ledger::make(state, child);
+    let child = ledger::insert(state, child);
     if queued {
-        queue::wait(state, &child);
+        queue::enqueue(state, &child);
     }
 }
 
 fn begin_for_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
-    if let Err(violation) = stop::check_consent(state, shown).and_then(|()| may_begin(state, id)) {
+    if let Err(violation) = stop::check_consent(state, shown).and_then(|()| check_can_begin(state, id)) {
         return Reply::Refused { violations: vec![violation] };
     }
     begin(state, id, LedgerEvent::BeginUndo).map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
@@ -180,10 +180,10 @@ fn begin_for_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
 /// Undoes an entry at a person's request. `shown` is the stop epoch that the person saw.
 pub(crate) fn by_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
-        None => Reply::Refused { violations: vec![authority::unknown(id)] },
+        None => Reply::Refused { violations: vec![authority::unknown_entry(id)] },
         Some(EntryState::Observing | EntryState::Inconclusive) => begin_for_human(state, id, shown),
         Some(EntryState::Settled) if state.rule_level() >= RuleLevel::THIRD => {
-            if let Err(violation) = stop::check_consent(state, shown).and_then(|()| may_begin_late(state, id)) {
+            if let Err(violation) = stop::check_consent(state, shown).and_then(|()| check_can_begin_late(state, id)) {
                 return Reply::Refused { violations: vec![violation] };
             }
             begin_late(state, id);
@@ -198,10 +198,10 @@ pub(crate) fn by_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
 /// Applies a person's decision on an action whose result is unknown or whose undo failed.
 pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
-        None => return Reply::Refused { violations: vec![authority::unknown(id)] },
+        None => return Reply::Refused { violations: vec![authority::unknown_entry(id)] },
         Some(EntryState::Indeterminate | EntryState::UndoFailed) => {}
         Some(EntryState::Settled) if state.rule_level() >= RuleLevel::FOURTH && state.entries.get(id).is_some_and(|e| e.view.paging) => {
-            return see_to_settled(state, id, resolution);
+            return resolve_settled(state, id, resolution);
         }
         Some(other) => return Reply::refused(LimitRule::NotAllowed, format!("{id} is {other:?}: there is nothing to resolve")),
     }
@@ -213,8 +213,8 @@ pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -
     ledger::step(state, id, event).map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
 }
 
-/// Ends the page about a settled action. The entry stays settled, and its grade stays as it is.
-fn see_to_settled(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
+/// Stops paging about a settled action, without changing its state or grade.
+fn resolve_settled(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     if let Resolution::Undo { stop_epoch } = resolution {
         return by_human(state, id, stop_epoch);
     }

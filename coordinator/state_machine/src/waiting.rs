@@ -21,14 +21,14 @@ const POSITION_MAX: usize = 1000;
 /// Identifies a waiter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Asker {
+pub(crate) enum WaiterId {
     /// An entry of the ledger. It waits while its state is Queued.
     Entry(EntryId),
     /// A request of other automation. It waits as long as the client repeats it.
     Request { principal: String, request: RequestId },
 }
 
-impl Asker {
+impl WaiterId {
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Entry(id) => id.to_string(),
@@ -39,14 +39,14 @@ impl Asker {
 
 /// The place of a request in the queue. It expires unless the client repeats the request.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Place {
+pub(crate) struct QueueSlot {
     pub ttl_ms: i64,
     pub lapses_at: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Waiter {
-    pub asker: Asker,
+    pub asker: WaiterId,
     /// Sorted.
     pub scopes: Vec<Scope>,
     /// See [`crate::queue`]; 0 is an undo.
@@ -55,7 +55,7 @@ pub(crate) struct Waiter {
     /// True if it has waited longer than `starvation_ms`.
     pub starved: bool,
     /// When the place expires; `None` for entries.
-    pub place: Option<Place>,
+    pub place: Option<QueueSlot>,
 }
 
 /// Sort key of a waiter. The lowest is served first.
@@ -79,7 +79,7 @@ impl Rank {
 /// All waiters, with an index that is computed again after loading.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Stored")]
-pub(crate) struct Line {
+pub(crate) struct WaitQueue {
     /// By order of arrival.
     waiters: BTreeMap<u64, Waiter>,
     order: u64,
@@ -90,13 +90,13 @@ pub(crate) struct Line {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Index {
     by_scope: BTreeMap<Scope, BTreeSet<Rank>>,
-    by_asker: BTreeMap<Asker, u64>,
+    by_asker: BTreeMap<WaiterId, u64>,
     entries: BTreeSet<u64>,
     lapses: BTreeSet<(Timestamp, u64)>,
     /// Arrival times of the waiters that are not starved.
     since: BTreeSet<(Timestamp, u64)>,
     /// Scopes whose queue the current command changed. Empty between commands.
-    moved: BTreeSet<Scope>,
+    changed_scopes: BTreeSet<Scope>,
 }
 
 #[derive(Deserialize)]
@@ -105,18 +105,18 @@ struct Stored {
     order: u64,
 }
 
-impl From<Stored> for Line {
+impl From<Stored> for WaitQueue {
     fn from(stored: Stored) -> Self {
-        let mut line = Self { order: stored.order, ..Self::default() };
+        let mut queue = Self { order: stored.order, ..Self::default() };
         for (order, waiter) in stored.waiters {
-            line.insert(order, waiter);
+            queue.insert(order, waiter);
         }
-        line.index.moved.clear();
-        line
+        queue.index.changed_scopes.clear();
+        queue
     }
 }
 
-impl Line {
+impl WaitQueue {
     pub(crate) fn join(&mut self, waiter: Waiter) {
         self.order += 1;
         self.insert(self.order, waiter);
@@ -126,7 +126,7 @@ impl Line {
         let rank = Rank::of(order, &waiter);
         for scope in &waiter.scopes {
             self.index.by_scope.entry(scope.clone()).or_default().insert(rank);
-            self.index.moved.insert(scope.clone());
+            self.index.changed_scopes.insert(scope.clone());
         }
         if let Some(place) = waiter.place {
             self.index.lapses.insert((place.lapses_at, order));
@@ -150,7 +150,7 @@ impl Line {
                     self.index.by_scope.remove(scope);
                 }
             }
-            self.index.moved.insert(scope.clone());
+            self.index.changed_scopes.insert(scope.clone());
         }
         if let Some(place) = waiter.place {
             self.index.lapses.remove(&(place.lapses_at, order));
@@ -161,7 +161,7 @@ impl Line {
         Some(waiter)
     }
 
-    pub(crate) fn leave(&mut self, asker: &Asker) -> Option<Waiter> {
+    pub(crate) fn leave(&mut self, asker: &WaiterId) -> Option<Waiter> {
         self.remove(self.index.by_asker.get(asker).copied()?)
     }
 
@@ -173,7 +173,7 @@ impl Line {
         }
     }
 
-    pub(crate) fn find(&self, asker: &Asker) -> Option<&Waiter> {
+    pub(crate) fn find(&self, asker: &WaiterId) -> Option<&Waiter> {
         self.waiters.get(self.index.by_asker.get(asker)?)
     }
 
@@ -187,7 +187,7 @@ impl Line {
     }
 
     /// Extends the place of a request that the client has repeated.
-    pub(crate) fn renew_place(&mut self, asker: &Asker, lapses_at: Timestamp) {
+    pub(crate) fn renew_place(&mut self, asker: &WaiterId, lapses_at: Timestamp) {
         let Some(order) = self.index.by_asker.get(asker).copied() else { return };
         if let Some(place) = self.waiters.get_mut(&order).and_then(|w| w.place.as_mut()) {
             self.index.lapses.remove(&(place.lapses_at, order));
@@ -210,17 +210,17 @@ impl Line {
         self.get(rank).is_some_and(|w| w.scopes.iter().all(|s| self.head(s) == Some(rank)))
     }
 
-    pub(crate) fn is_first_asker(&self, asker: &Asker) -> bool {
+    pub(crate) fn is_first_asker(&self, asker: &WaiterId) -> bool {
         self.rank_of(asker).is_some_and(|rank| self.is_first(rank))
     }
 
-    fn rank_of(&self, asker: &Asker) -> Option<Rank> {
+    fn rank_of(&self, asker: &WaiterId) -> Option<Rank> {
         let order = self.index.by_asker.get(asker).copied()?;
         Some(Rank::of(order, self.waiters.get(&order)?))
     }
 
     /// Returns how many waiters ahead of this one want one of its scopes.
-    pub(crate) fn position(&self, asker: &Asker) -> u32 {
+    pub(crate) fn position(&self, asker: &WaiterId) -> u32 {
         let (Some(rank), Some(waiter)) = (self.rank_of(asker), self.find(asker)) else { return 0 };
         let ahead = waiter.scopes.iter().filter_map(|s| self.index.by_scope.get(s));
         let ahead: BTreeSet<Rank> = ahead.flat_map(|ranks| ranks.range(..rank).take(POSITION_MAX)).copied().collect();
@@ -240,8 +240,8 @@ impl Line {
     }
 
     /// Returns the scopes whose queue changed since the last call.
-    pub(crate) fn take_moved(&mut self) -> BTreeSet<Scope> {
-        std::mem::take(&mut self.index.moved)
+    pub(crate) fn take_changed_scopes(&mut self) -> BTreeSet<Scope> {
+        std::mem::take(&mut self.index.changed_scopes)
     }
 
     /// Returns when the next place expires or the next waiter starves.
@@ -264,14 +264,14 @@ impl Line {
 
     /// Extends all places after a change of leader has moved the clock.
     pub(crate) fn postpone(&mut self, ms: i64) {
-        let askers: Vec<(Asker, Timestamp)> =
+        let askers: Vec<(WaiterId, Timestamp)> =
             self.waiters.values().filter_map(|w| Some((w.asker.clone(), w.place?.lapses_at.plus_ms(ms)))).collect();
         for (asker, at) in askers {
             self.renew_place(&asker, at);
         }
     }
 
-    pub(crate) fn index_is_right(&self) -> bool {
+    pub(crate) fn index_is_consistent(&self) -> bool {
         Self::from(Stored { waiters: self.waiters.clone(), order: self.order }).index == self.index
     }
 }

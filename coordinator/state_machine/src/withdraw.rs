@@ -16,7 +16,7 @@ pub(crate) fn withdraw(state: &mut State, who: &Principal, id: &EntryId, actuato
         return Reply::refused(LimitRule::NotAllowed, "not all nodes of the coordinator know this command yet");
     }
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown(id)] };
+        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
     };
     let at = entry.view.state;
     let (rule, is_open) = match who {
@@ -30,7 +30,7 @@ pub(crate) fn withdraw(state: &mut State, who: &Principal, id: &EntryId, actuato
     if rule == LimitRule::NotPossible && actuator_epoch != current {
         return Reply::refused(LimitRule::NotAllowed, format!("actuator epoch {actuator_epoch} is not the current one ({current})"));
     }
-    let said = Violation::new(rule, None, why);
-    let done = ledger::step_with(state, id, LedgerEvent::Cancel, |e| e.view.violations = vec![said]);
+    let reason = Violation::new(rule, None, why);
+    let done = ledger::step_with(state, id, LedgerEvent::Cancel, |e| e.view.violations = vec![reason]);
     done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
 }

@@ -28,7 +28,7 @@ impl Client {
     }
 
     /// Sends a command, and confirms received answers now and then like a real client.
-    fn say(&mut self, command: Command) -> Reply {
+    fn send(&mut self, command: Command) -> Reply {
         self.said += 1;
         let request =
             |id: String, command| Attributed::new(Principal::Human("bench".into()), Request { request_id: RequestId(id), command });
@@ -40,7 +40,7 @@ impl Client {
     }
 
     fn take(&mut self, n: usize) -> FencingToken {
-        match self.say(Command::AcquireLease { scopes: vec![scope(n)], ttl_ms: 3_600_000 }) {
+        match self.send(Command::AcquireLease { scopes: vec![scope(n)], ttl_ms: 3_600_000 }) {
             Reply::Leased { tokens, .. } => tokens[&scope(n)],
             other => panic!("{other:?}"),
         }
@@ -53,7 +53,7 @@ impl Client {
             let begun = Instant::now();
             for n in 0..CYCLES {
                 let token = client.take(LEASES + n);
-                assert_eq!(client.say(Command::ReleaseLease { scope: scope(LEASES + n), token }), Reply::Done);
+                assert_eq!(client.send(Command::ReleaseLease { scope: scope(LEASES + n), token }), Reply::Done);
             }
             begun.elapsed()
         };
@@ -62,14 +62,14 @@ impl Client {
 }
 
 /// Returns the largest amount of memory that this process has used, in bytes (Linux).
-fn memory_high() -> Option<u64> {
+fn peak_memory_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find(|l| l.starts_with("VmHWM:"))?;
     line.split_whitespace().nth(1)?.parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
 #[test]
-fn a_hundred_thousand_leases_fit_and_the_next_costs_no_more() {
+fn scales_to_a_hundred_thousand_leases() {
     let mut client = Client::new();
     let empty = client.cycle();
     for n in 0..LEASES {
@@ -77,7 +77,7 @@ fn a_hundred_thousand_leases_fit_and_the_next_costs_no_more() {
     }
     assert_eq!(client.state.status().leases_total, LEASES as u64);
     let among_many = client.cycle();
-    let memory = memory_high();
+    let memory = peak_memory_bytes();
     println!("{CYCLES} cycles: {empty:?} with no lease, {among_many:?} with {LEASES}; memory at most {memory:?} bytes");
     // The trees are a few levels deeper and the caches less effective. A scan over all leases would
     // take hundreds of times as long.

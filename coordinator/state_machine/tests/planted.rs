@@ -15,8 +15,8 @@ mod moves;
 #[allow(dead_code, reason = "the crate's own tests use more of it")]
 mod world;
 
-use acts::Watched;
-use moves::{Act, act, with_moments};
+use acts::CheckedWorld;
+use moves::{Act, act, with_pauses};
 use picket_core::action::Digest;
 use picket_core::coordination::{Attributed, Command, Proposer, Request, Resolution};
 use picket_core::facts::ClusterFacts;
@@ -70,8 +70,8 @@ fn run(seed: u8, breaker_failures: u32) -> Result<(), String> {
     let acts = prop::collection::vec(act(), 120).new_tree(&mut runner).unwrap().current();
     let run = AssertUnwindSafe(|| {
         let limits = LimitRules { breaker_failures, ..LimitRules::default() };
-        let mut watched = Watched::new(World::with(Settings { limits, ..settings() }, Phase::Autonomous));
-        for act in &with_moments(acts) {
+        let mut watched = CheckedWorld::new(World::with(Settings { limits, ..settings() }, Phase::Autonomous));
+        for act in &with_pauses(acts) {
             watched.step(act);
         }
         watched.step(&Act::Snapshot);
@@ -122,7 +122,7 @@ fn acquire(id: &str) -> Request {
     Request { request_id: id.into(), command: Command::AcquireLease { scopes: vec![scope()], ttl_ms: 10_000 } }
 }
 
-fn say(state: &mut State, who: &Principal, request: Request, w: &World) -> Reply {
+fn send(state: &mut State, who: &Principal, request: Request, w: &World) -> Reply {
     apply(state, &Attributed::new(who.clone(), request), w.now).answer
 }
 
@@ -137,34 +137,34 @@ fn token(reply: &Reply) -> FencingToken {
 
 /// Returns true if the wrong behaviour of this fault occurs. It must occur only while the fault is
 /// injected.
-fn wrong_thing_happens(fault: Fault) -> bool {
+fn fault_occurs(fault: Fault) -> bool {
     let mut w = World::new();
     match fault {
         Fault::TokenOfThisNode => {
             let mut state = w.state.clone();
-            let first = token(&say(&mut state, &human(), acquire("a"), &w));
+            let first = token(&send(&mut state, &human(), acquire("a"), &w));
             let mut other = reread(&state);
-            say(
+            send(
                 &mut other,
                 &human(),
                 Request { request_id: "b".into(), command: Command::ReleaseLease { scope: scope(), token: first } },
                 &w,
             );
-            token(&say(&mut other, &human(), acquire("c"), &w)) <= first
+            token(&send(&mut other, &human(), acquire("c"), &w)) <= first
         }
         Fault::ClockOfThisNode => {
             let mut other = reread(&w.state);
             let tick = Request { request_id: "t".into(), command: Command::Tick };
-            say(&mut other, &Principal::Node(1), tick.clone(), &w);
-            say(&mut w.state.clone(), &Principal::Node(1), tick.clone(), &w);
+            send(&mut other, &Principal::Node(1), tick.clone(), &w);
+            send(&mut w.state.clone(), &Principal::Node(1), tick.clone(), &w);
             let mut state = w.state.clone();
-            say(&mut state, &Principal::Node(1), tick, &w);
+            send(&mut state, &Principal::Node(1), tick, &w);
             other.now() != state.now()
         }
         Fault::AnswersNotInSnapshot => {
             let mut state = w.state.clone();
-            let first = say(&mut state, &human(), acquire("a"), &w);
-            say(&mut reread(&state), &human(), acquire("a"), &w) != first
+            let first = send(&mut state, &human(), acquire("a"), &w);
+            send(&mut reread(&state), &human(), acquire("a"), &w) != first
         }
         Fault::LineNotInSnapshot => {
             w.permitted(limit(service("shop", 1)));
@@ -185,17 +185,17 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             w.facts.services.get_mut(&service("pay", 9)).unwrap().disrupted_by_others = 15;
             w.read();
             w.permitted(limit(service("shop", 1)));
-            // The permit above used the last pod of the budget. The checks of `World::say` would
+            // The permit above used the last pod of the budget. The checks of `World::send` would
             // stop the test at the next proposal.
             let mut state = w.state.clone();
             let proposal = picket_core::proposal::Proposal { id: "over".into(), evidence_echo: w.now, ..resize(service("pay", 1)) };
             let agent = Principal::Agent(proposal.agent);
-            say(&mut state, &agent, Request { request_id: "over".into(), command: Command::Propose { proposal: Box::new(proposal) } }, &w);
+            send(&mut state, &agent, Request { request_id: "over".into(), command: Command::Propose { proposal: Box::new(proposal) } }, &w);
             !check(&state).is_empty()
         }
         Fault::StaleRead => {
             let mut state = w.state.clone();
-            say(&mut state, &human(), acquire("a"), &w);
+            send(&mut state, &human(), acquire("a"), &w);
             state.status().leases.is_empty()
         }
         Fault::TransitionUnchecked => {
@@ -204,7 +204,7 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             let mut state = w.state.clone();
             let no_effect = picket_core::outcome::Report::NoEffect { why: "late".into() };
             let report = Command::Report { entry: id, actuator_epoch: w.actuator, report: no_effect };
-            say(&mut state, &actuator(), Request { request_id: "late".into(), command: report }, &w);
+            send(&mut state, &actuator(), Request { request_id: "late".into(), command: report }, &w);
             !check(&state).is_empty()
         }
         Fault::ClaimWithoutStopEpoch => {
@@ -213,8 +213,8 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             let child = w.entry(&id).child.unwrap();
             let claim = w.claim_of(&child);
             let mut state = w.state.clone();
-            say(&mut state, &human(), Request { request_id: "stop".into(), command: Command::Stop { keep_undos: false } }, &w);
-            let claimed = say(&mut state, &actuator(), Request { request_id: "late".into(), command: Command::Claim { claim } }, &w);
+            send(&mut state, &human(), Request { request_id: "stop".into(), command: Command::Stop { keep_undos: false } }, &w);
+            let claimed = send(&mut state, &actuator(), Request { request_id: "late".into(), command: Command::Claim { claim } }, &w);
             matches!(claimed, Reply::Claimed { .. })
         }
         Fault::OldPermitAfterRestore => {
@@ -222,7 +222,7 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             let mut claim = w.claim_of(&id);
             let mut state = reread(&w.state).restore(&RestoreOrder { by: human(), restore_epoch: 1, at: w.now }).unwrap();
             let mut register =
-                |who: &Principal| match say(&mut state, who, Request { request_id: "again".into(), command: Command::Register }, &w) {
+                |who: &Principal| match send(&mut state, who, Request { request_id: "again".into(), command: Command::Register }, &w) {
                     Reply::Epoch { epoch } => epoch,
                     other => panic!("{other:?}"),
                 };
@@ -231,30 +231,30 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             let later = World { now: w.now.plus_ms(1), ..World::new() };
             let facts = picket_core::facts::ClusterFacts { observer_epoch, seq: 1, echo: later.now, ..facts() };
             let post = Command::PostFacts { facts: Box::new(facts) };
-            assert_eq!(say(&mut state, &observer(), Request { request_id: "f".into(), command: post }, &later), Reply::Done);
-            let claimed = say(&mut state, &actuator(), Request { request_id: "late".into(), command: Command::Claim { claim } }, &later);
+            assert_eq!(send(&mut state, &observer(), Request { request_id: "f".into(), command: post }, &later), Reply::Done);
+            let claimed = send(&mut state, &actuator(), Request { request_id: "late".into(), command: Command::Claim { claim } }, &later);
             matches!(claimed, Reply::Claimed { .. })
         }
         Fault::LeaseGrantedWhileHeld => {
             let mut state = w.state.clone();
-            say(&mut state, &human(), acquire("a"), &w);
-            matches!(say(&mut state, &Principal::Human("other".into()), acquire("a"), &w), Reply::Leased { .. })
+            send(&mut state, &human(), acquire("a"), &w);
+            matches!(send(&mut state, &Principal::Human("other".into()), acquire("a"), &w), Reply::Leased { .. })
         }
         Fault::TokenNotRaised => {
             let mut state = w.state.clone();
-            let first = token(&say(&mut state, &human(), acquire("a"), &w));
-            say(
+            let first = token(&send(&mut state, &human(), acquire("a"), &w));
+            send(
                 &mut state,
                 &human(),
                 Request { request_id: "b".into(), command: Command::ReleaseLease { scope: scope(), token: first } },
                 &w,
             );
-            token(&say(&mut state, &human(), acquire("c"), &w)) <= first
+            token(&send(&mut state, &human(), acquire("c"), &w)) <= first
         }
         Fault::ConsentWithoutStopEpoch => {
             w.stop(false);
             w.stop(false);
-            w.say(&human(), Command::Resume { stop_epoch: 1 });
+            w.send(&human(), Command::Resume { stop_epoch: 1 });
             !w.state.status().stop.set
         }
         Fault::StopLoosened => {
@@ -268,9 +268,9 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             w.claim(&id);
             let mut state = w.state.clone();
             let deadline = World { now: w.now.plus_ms(90_000), ..World::new() };
-            say(&mut state, &Principal::Node(1), Request { request_id: "t".into(), command: Command::Tick }, &deadline);
+            send(&mut state, &Principal::Node(1), Request { request_id: "t".into(), command: Command::Tick }, &deadline);
             let resolve = Command::Resolve { entry: id, resolution: Resolution::Failed };
-            say(&mut state, &human(), Request { request_id: "resolve".into(), command: resolve }, &deadline);
+            send(&mut state, &human(), Request { request_id: "resolve".into(), command: resolve }, &deadline);
             state.status().leases.is_empty()
         }
         Fault::UndoAnewOnOldFacts => {
@@ -285,9 +285,9 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             let acts = vec![w.journaled(&id, Some(applied()))];
             let mut state = backup.restore(&RestoreOrder { by: human(), restore_epoch: 1, at: w.now }).unwrap();
             let register = Request { request_id: "again".into(), command: Command::Register };
-            let Reply::Epoch { epoch } = say(&mut state, &actuator(), register, &w) else { panic!() };
+            let Reply::Epoch { epoch } = send(&mut state, &actuator(), register, &w) else { panic!() };
             let upload = Command::UploadJournal { actuator_epoch: epoch, acts, last: true };
-            say(&mut state, &actuator(), Request { request_id: "u".into(), command: upload }, &w);
+            send(&mut state, &actuator(), Request { request_id: "u".into(), command: upload }, &w);
             !state.entry(&id).unwrap().paging
         }
         Fault::FreezeOnlyAtProposal => {
@@ -295,7 +295,7 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             let when = FreezeTime::Between { from: w.now, until: w.now.plus_ms(10_000) };
             let freeze = Freeze { cluster: None, namespace: None, when, except: vec![], why: "quiet".into() };
             let policy = Policy { version: 1, freezes: vec![freeze], ..w.state.policy() };
-            assert_eq!(w.say(&human(), Command::SetPolicy { policy: Box::new(policy) }), Reply::Done);
+            assert_eq!(w.send(&human(), Command::SetPolicy { policy: Box::new(policy) }), Reply::Done);
             w.try_claim(w.claim_of(&id)).is_ok()
         }
         Fault::BreakerClosesWithTime => {
@@ -311,7 +311,7 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             w = World::with(settings(), Phase::Assist);
             let (entry, _) = w.propose(limit(service("shop", 1)));
             let (digest, stop_epoch) = (Digest::of(b"another"), w.stop_epoch());
-            w.say(&human(), Command::Approve { entry, digest, stop_epoch }) == Reply::Done
+            w.send(&human(), Command::Approve { entry, digest, stop_epoch }) == Reply::Done
         }
         Fault::CooldownFromClaim => {
             let limits = LimitRules { cooldown_ms: 10_000, ..LimitRules::default() };
@@ -326,7 +326,7 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             let read = w.facts.clone();
             w.after_ms(8_000);
             let late = ClusterFacts { seq: read.seq + 1, ..read };
-            w.say(&observer(), Command::PostFacts { facts: Box::new(late) });
+            w.send(&observer(), Command::PostFacts { facts: Box::new(late) });
             w.after_ms(8_000);
             matches!(w.propose(limit(service("shop", 1))).1, Ruling::Permitted)
         }
@@ -345,23 +345,23 @@ fn wrong_thing_happens(fault: Fault) -> bool {
             w.facts.services.get_mut(&service("shop", 1)).unwrap().guard = Guard::ClusterDns;
             w.read();
             let claim = Command::Claim { claim: w.claim_of(&id) };
-            // The checks of `World::say` would stop the test here.
+            // The checks of `World::send` would stop the test here.
             let mut state = w.state.clone();
-            matches!(say(&mut state, &actuator(), Request { request_id: "claim".into(), command: claim }, &w), Reply::Claimed { .. })
+            matches!(send(&mut state, &actuator(), Request { request_id: "claim".into(), command: claim }, &w), Reply::Claimed { .. })
         }
     }
 }
 
 #[test]
-fn each_fault_does_what_it_says_and_nothing_does_without_it() {
+fn each_fault_occurs_only_when_planted() {
     for fault in Fault::ALL {
         let with = {
             let _planted = Planted::new(Some(fault));
-            wrong_thing_happens(fault)
+            fault_occurs(fault)
         };
         let without = {
             let _planted = Planted::new(None);
-            wrong_thing_happens(fault)
+            fault_occurs(fault)
         };
         assert_eq!((with, without), (true, false), "{fault:?}");
     }

@@ -42,7 +42,7 @@ struct Answered {
 const RETENTION_MS: i64 = 5 * 60_000;
 
 /// The world, and everything that the checks remember about it.
-pub struct Watched {
+pub struct CheckedWorld {
     pub w: World,
     highest: BTreeMap<Scope, FencingToken>,
     promised: BTreeMap<Scope, Promise>,
@@ -63,7 +63,7 @@ pub struct Watched {
 
 /// Returns true if the entry comes from an actuator's journal, for a claim that the ledger did not
 /// know.
-fn is_found(entry: &LedgerEntry) -> bool {
+fn is_from_journal(entry: &LedgerEntry) -> bool {
     entry.history.first().is_some_and(|(_, state)| *state == EntryState::Indeterminate)
 }
 
@@ -79,7 +79,7 @@ fn person(n: u8) -> Principal {
     Principal::Human(format!("pipeline-{n}"))
 }
 
-impl Watched {
+impl CheckedWorld {
     pub fn new(w: World) -> Self {
         Self {
             w: World { term: 1, ..w },
@@ -102,21 +102,21 @@ impl Watched {
         let before = self.w.state.entries(0).into_iter().map(|e| (e.id.clone(), e)).collect();
         let cautious = (self.frozen_until, self.broken);
         self.play(act);
-        self.caution_is_kept(&before, cautious);
-        self.people_are_asked(&before);
+        self.check_freeze_and_breaker(&before, cautious);
+        self.check_guard_approvals(&before);
         if !matches!(act, Act::Restore | Act::Lost) {
             self.budget_holds(&before);
-            self.undos_ask_fresh(&before);
+            self.check_undo_uses_fresh_facts(&before);
         }
         self.tokens_rise();
-        self.promises_are_kept();
-        self.undos_are_withheld();
+        self.check_lease_promises();
+        self.check_stop_blocks_undos();
     }
 
     fn ask(&mut self, who: &Principal, id: String, command: Command) -> Reply {
         self.asked += 1;
         let request = Request { request_id: id.into(), command };
-        let answer = self.w.say_as(who, request.clone()).answer;
+        let answer = self.w.send_as(who, request.clone()).answer;
         if !matches!(answer, Reply::Waiting { .. }) {
             self.requests.push(Answered { principal: who.clone(), request, reply: answer.clone(), at: self.w.state.now() });
         }
@@ -131,7 +131,7 @@ impl Watched {
 
     /// I1: a client holds a promised scope until the promised time, or until the end of a notice
     /// that it could read.
-    fn promises_are_kept(&mut self) {
+    fn check_lease_promises(&mut self) {
         let now = self.w.state.now();
         for (scope, promise) in &mut self.promised {
             let lease = self.w.state.lease(scope).filter(|l| l.token == promise.token && l.holder == promise.principal.to_string());
@@ -144,7 +144,7 @@ impl Watched {
     }
 
     /// While one of the STOPs that are in force forbids undos, none starts.
-    fn undos_are_withheld(&mut self) {
+    fn check_stop_blocks_undos(&mut self) {
         self.undos_withheld &= self.w.state.status().stop.set;
         let entries = self.w.state.entries(0);
         let begun = entries.iter().find(|e| e.parent.is_some() && matches!(e.state, EntryState::Permitted | EntryState::Queued));
@@ -160,9 +160,9 @@ impl Watched {
 
     /// Sends a command that allows something. If the person's page was out of date, it must have no
     /// effect.
-    fn let_happen(&mut self, shown: u64, command: Command) {
+    fn send_consent(&mut self, shown: u64, command: Command) {
         let current = self.w.stop_epoch();
-        let reply = self.w.say(&human(), command.clone());
+        let reply = self.w.send(&human(), command.clone());
         assert!(shown == current || matches!(reply, Reply::Refused { .. }), "{command:?} held under stop epoch {current}");
     }
 
@@ -183,7 +183,7 @@ impl Watched {
             e.parent.is_none()
                 && e.cost_pods > 0
                 && e.holds_budget()
-                && !is_found(e)
+                && !is_from_journal(e)
                 && before
                     .get(&e.id)
                     .is_none_or(|b| !b.holds_budget() || (e.state == EntryState::Claimed && b.state == EntryState::Permitted))
@@ -193,7 +193,7 @@ impl Watched {
     }
 
     /// No action is claimed during a freeze or while a breaker was seen open, except for undos.
-    fn caution_is_kept(&mut self, before: &BTreeMap<EntryId, LedgerEntry>, (frozen_until, broken): (Option<Timestamp>, bool)) {
+    fn check_freeze_and_breaker(&mut self, before: &BTreeMap<EntryId, LedgerEntry>, (frozen_until, broken): (Option<Timestamp>, bool)) {
         let now = self.w.state.now();
         let claimed = before.values().filter(|was| was.parent.is_none() && was.state == EntryState::Permitted);
         for was in claimed.filter(|was| self.w.state.entry(&was.id).is_some_and(|is| is.state == EntryState::Claimed)) {
@@ -205,7 +205,7 @@ impl Watched {
 
     /// I13: if the newest reading says that only a person may approve an action, it is claimed with
     /// an approval or not at all. All actions of these runs replace pods or cut them off.
-    fn people_are_asked(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
+    fn check_guard_approvals(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
         for was in before.values().filter(|was| was.parent.is_none() && was.state == EntryState::Permitted) {
             let Some(is) = self.w.state.entry(&was.id).filter(|is| is.state == EntryState::Claimed) else { continue };
             let action = is.work.action();
@@ -216,7 +216,7 @@ impl Watched {
     }
 
     /// I4: an undo that reserves budget again uses facts from after the last release.
-    fn undos_ask_fresh(&mut self, before: &BTreeMap<EntryId, LedgerEntry>) {
+    fn check_undo_uses_fresh_facts(&mut self, before: &BTreeMap<EntryId, LedgerEntry>) {
         for (id, was) in before {
             let Some(is) = self.w.state.entry(id).filter(|e| e.state == EntryState::Undoing && was.state != EntryState::Undoing) else {
                 continue;
@@ -260,7 +260,7 @@ impl Watched {
         if entry.is_multiple_of(5) || there.is_empty() { self.pick(entry) } else { there[entry as usize % there.len()].id.clone() }
     }
 
-    /// Plays a move. All commands go through [`World::say`], which checks the invariants
+    /// Plays a move. All commands go through [`World::send`], which checks the invariants
     /// afterwards.
     fn play(&mut self, act: &Act) {
         match act {
@@ -342,30 +342,30 @@ impl Watched {
                 let id = self.pick_at(*entry, EntryState::AwaitingApproval);
                 if let Some(digest) = self.w.state.entry(&id).map(|e| e.digest.clone()) {
                     let stop_epoch = self.w.state.status().stop.epoch;
-                    self.w.say(&human(), Command::Approve { entry: id, digest, stop_epoch });
+                    self.w.send(&human(), Command::Approve { entry: id, digest, stop_epoch });
                 }
             }
             Act::Refresh { entry } => {
                 let id = self.pick_at(*entry, EntryState::Approved);
                 if let Some((digest, agent)) = self.w.state.entry(&id).map(|e| (e.digest.clone(), e.proposal.agent)) {
                     let evidence_echo = self.w.state.now();
-                    self.w.say(&Principal::Agent(agent), Command::Refresh { entry: id, digest, evidence_echo });
+                    self.w.send(&Principal::Agent(agent), Command::Refresh { entry: id, digest, evidence_echo });
                 }
             }
             Act::Deny { entry } => {
                 let entry = self.pick(*entry);
-                self.w.say(&human(), Command::Deny { entry, why: String::new() });
+                self.w.send(&human(), Command::Deny { entry, why: String::new() });
             }
             Act::Undo { entry, late } => {
                 let (entry, stop_epoch) = (self.pick_at(*entry, EntryState::Inconclusive), self.shown(*late));
-                self.let_happen(stop_epoch, Command::Undo { entry, stop_epoch });
+                self.send_consent(stop_epoch, Command::Undo { entry, stop_epoch });
             }
             Act::Resolve { entry, how, late } => {
                 let (entry, stop_epoch) = (self.pick(*entry), self.shown(*late));
                 match how {
                     0 => drop(self.w.resolve(&entry, Resolution::Settled)),
                     1 => drop(self.w.resolve(&entry, Resolution::Failed)),
-                    _ => self.let_happen(stop_epoch, Command::Resolve { entry, resolution: Resolution::Undo { stop_epoch } }),
+                    _ => self.send_consent(stop_epoch, Command::Resolve { entry, resolution: Resolution::Undo { stop_epoch } }),
                 }
             }
             Act::Stop { keep_undos } => self.stop(*keep_undos),
@@ -392,15 +392,15 @@ impl Watched {
             Act::Fence => self.raise_fence(),
             Act::Resume { late } => {
                 let stop_epoch = self.shown(*late);
-                self.let_happen(stop_epoch, Command::Resume { stop_epoch });
+                self.send_consent(stop_epoch, Command::Resume { stop_epoch });
             }
             Act::Phase { agent, phase, late } => {
                 let (agent, phase, stop_epoch) = (AgentKind::ALL[*agent as usize], PHASES[*phase as usize], self.shown(*late));
                 let command = Command::SetPhase { agent, phase, stop_epoch, why: String::new() };
                 if phase > self.w.state.status().phases[&agent].state.phase {
-                    self.let_happen(stop_epoch, command);
+                    self.send_consent(stop_epoch, command);
                 } else {
-                    self.w.say(&human(), command);
+                    self.w.send(&human(), command);
                 }
             }
             Act::Freeze { ms } => {
@@ -409,12 +409,12 @@ impl Watched {
                 let freeze = Freeze { cluster: None, namespace: None, when, except: vec![], why: "quiet, please".into() };
                 let policy = self.w.state.policy();
                 let policy = Policy { version: policy.version + 1, freezes: vec![freeze], ..policy };
-                if self.w.say(&human(), Command::SetPolicy { policy: Box::new(policy) }) == Reply::Done {
+                if self.w.send(&human(), Command::SetPolicy { policy: Box::new(policy) }) == Reply::Done {
                     self.frozen_until = Some(until);
                 }
             }
             Act::Reset => {
-                let said = self.w.say(&human(), Command::ResetBreaker { cluster: CLUSTER.into(), why: String::new() });
+                let said = self.w.send(&human(), Command::ResetBreaker { cluster: CLUSTER.into(), why: String::new() });
                 self.broken &= said != Reply::Done;
             }
             Act::Cap { phase } => {
@@ -431,9 +431,9 @@ impl Watched {
                     freezes: vec![],
                     rules: BTreeMap::new(),
                 };
-                self.w.say(&human(), Command::SetPolicy { policy: Box::new(policy) });
+                self.w.send(&human(), Command::SetPolicy { policy: Box::new(policy) });
             }
-            Act::Violation => drop(self.w.say(
+            Act::Violation => drop(self.w.send(
                 &actuator(),
                 Command::ReportViolation { invariant: Invariant::I3, agent: Some(AgentKind::FinOps), detail: String::new() },
             )),
@@ -491,14 +491,14 @@ impl Watched {
             }
             Act::Forget => {
                 for answered in std::mem::take(&mut self.requests) {
-                    self.w.say(&answered.principal, Command::ForgetAnswers { requests: vec![answered.request.request_id] });
+                    self.w.send(&answered.principal, Command::ForgetAnswers { requests: vec![answered.request.request_id] });
                 }
             }
             Act::Retry { back } => {
                 let now = self.w.state.now();
                 let recent: Vec<_> = self.requests.iter().rev().take(4).filter(|a| now.since_ms(a.at) <= RETENTION_MS).collect();
                 if let Some(first) = recent.get(*back as usize % recent.len().max(1)).map(|a| (*a).clone()) {
-                    let again = self.w.say_as(&first.principal, first.request.clone());
+                    let again = self.w.send_as(&first.principal, first.request.clone());
                     assert_eq!((again.answer, again.changed), (first.reply, vec![]), "a retry of {:?}", first.request);
                 }
             }
@@ -508,7 +508,7 @@ impl Watched {
 
     fn raise_fence(&mut self) {
         let (actuator_epoch, stop_epoch) = (self.w.actuator, self.w.state.status().stop.epoch);
-        self.w.say(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch });
+        self.w.send(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch });
     }
 
     fn play_disaster(&mut self, act: &Act) {
@@ -567,11 +567,11 @@ impl Watched {
                 }
                 let (actuator_epoch, acts) = (self.w.actuator, self.claims.iter().rev().take(64).cloned().collect::<Vec<_>>());
                 if *waive {
-                    self.w.say(&human(), Command::WaiveJournal { cluster: CLUSTER.into(), why: "lost".into() });
+                    self.w.send(&human(), Command::WaiveJournal { cluster: CLUSTER.into(), why: "lost".into() });
                     self.claims.clear();
                 } else {
                     let said = Command::UploadJournal { actuator_epoch, acts: acts.clone(), last: true };
-                    assert_eq!(self.w.say(&actuator(), said), Reply::Done);
+                    assert_eq!(self.w.send(&actuator(), said), Reply::Done);
                     for act in acts.iter().filter(|a| !matches!(a.report, Some(Report::NoEffect { .. }))) {
                         let known = self.w.state.entry(&act.claim.entry).is_some_and(|e| e.claim.is_some());
                         assert!(known, "{} was claimed, its journal says so, and nobody is asked (I10)", act.claim.entry);

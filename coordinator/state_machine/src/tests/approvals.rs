@@ -19,16 +19,16 @@ fn asked() -> (World, EntryId) {
 
 fn approve(w: &mut World, id: &EntryId) -> Reply {
     let (digest, stop_epoch) = (w.entry(id).digest, w.state.status().stop.epoch);
-    w.say(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch })
+    w.send(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch })
 }
 
 fn refresh(w: &mut World, id: &EntryId) -> Reply {
     let (digest, evidence_echo) = (w.entry(id).digest, w.now);
-    w.say(&Principal::Agent(AgentKind::Sre), Command::Refresh { entry: id.clone(), digest, evidence_echo })
+    w.send(&Principal::Agent(AgentKind::Sre), Command::Refresh { entry: id.clone(), digest, evidence_echo })
 }
 
 #[test]
-fn assist_asks_and_a_yes_leads_to_a_claim() {
+fn approval_in_assist_leads_to_claim() {
     let (mut w, id) = asked();
     w.after_ms(200_000);
     assert_eq!(approve(&mut w, &id), Reply::Done);
@@ -39,9 +39,9 @@ fn assist_asks_and_a_yes_leads_to_a_claim() {
 }
 
 #[test]
-fn a_no_a_silence_and_a_late_refresh_end_it() {
+fn denial_timeout_or_late_refresh_ends_entry() {
     let (mut w, id) = asked();
-    w.say(&human(), Command::Deny { entry: id.clone(), why: "not today".into() });
+    w.send(&human(), Command::Deny { entry: id.clone(), why: "not today".into() });
     assert_eq!((w.at(&id), w.entry(&id).violations[0].rule), (S::Denied, L::DeniedByHuman));
     let (mut w, id) = asked();
     w.after_ms(15 * 60_000);
@@ -53,18 +53,18 @@ fn a_no_a_silence_and_a_late_refresh_end_it() {
 }
 
 #[test]
-fn a_yes_is_to_one_digest_and_one_stop_epoch() {
+fn approval_is_bound_to_digest_and_stop_epoch() {
     let (mut w, id) = asked();
     let other = Command::Approve { entry: id.clone(), digest: Digest::of(b"another"), stop_epoch: 0 };
-    assert_eq!(rules(w.say(&human(), other)), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&human(), other)), [L::NotAllowed]);
     let digest = w.entry(&id).digest;
     let stale = Command::Approve { entry: id.clone(), digest, stop_epoch: 7 };
-    assert_eq!(rules(w.say(&human(), stale)), [L::Stopped]);
+    assert_eq!(rules(w.send(&human(), stale)), [L::Stopped]);
     assert_eq!(w.at(&id), S::AwaitingApproval);
 }
 
 #[test]
-fn limits_are_looked_at_again_after_a_yes() {
+fn rechecks_limits_after_approval() {
     let (mut w, id) = asked();
     approve(&mut w, &id);
     w.facts.services.get_mut(&service("shop", 1)).unwrap().protected = true;
@@ -74,7 +74,7 @@ fn limits_are_looked_at_again_after_a_yes() {
 }
 
 #[test]
-fn severity_one_and_two_never_run_without_a_yes_whatever_the_settings_say() {
+fn severities_one_and_two_always_need_approval() {
     let mut w = World::with(crate::Settings { approval_severities: vec![], ..settings() }, Phase::Autonomous);
     for (tier, ready) in [(1, 0), (1, 4)] {
         let facts = w.facts.services.get_mut(&service("shop", 1)).unwrap();
@@ -83,12 +83,12 @@ fn severity_one_and_two_never_run_without_a_yes_whatever_the_settings_say() {
         // Each proposal has its own incident, because a denial is final for its incident.
         let (id, ruling) = w.propose(Proposal { incident: format!("inc-{ready}").into(), ..limit(service("shop", 1)) });
         assert_eq!(ruling, Ruling::AwaitingApproval);
-        w.say(&human(), Command::Deny { entry: id, why: "next".into() });
+        w.send(&human(), Command::Deny { entry: id, why: "next".into() });
     }
 }
 
 #[test]
-fn where_two_people_must_agree_one_alone_is_not_enough() {
+fn two_person_rule_needs_two_approvers() {
     // `limit` proposes an action of severity 3.
     let mut w = World::with(crate::Settings { two_person_severities: vec![3], ..settings() }, Phase::Assist);
     let (id, _) = w.propose(limit(service("shop", 1)));
@@ -103,8 +103,8 @@ fn where_two_people_must_agree_one_alone_is_not_enough() {
     let (digest, stop_epoch) = (w.entry(&id).digest, w.state.status().stop.epoch);
     let second = Principal::Human("lee".into());
     let other = Command::Approve { entry: id.clone(), digest: Digest::of(b"another"), stop_epoch };
-    assert_eq!(rules(w.say(&second, other)), [L::NotAllowed], "the second yes is to the same digest");
-    assert_eq!(w.say(&second, Command::Approve { entry: id.clone(), digest, stop_epoch }), Reply::Done);
+    assert_eq!(rules(w.send(&second, other)), [L::NotAllowed], "the second yes is to the same digest");
+    assert_eq!(w.send(&second, Command::Approve { entry: id.clone(), digest, stop_epoch }), Reply::Done);
     w.read();
     assert_eq!(refresh(&mut w, &id), Reply::Decided { entry: id.clone(), ruling: Ruling::Permitted });
     w.claim(&id);
@@ -113,7 +113,7 @@ fn where_two_people_must_agree_one_alone_is_not_enough() {
 }
 
 #[test]
-fn a_severity_that_rises_after_one_yes_asks_for_a_second() {
+fn rising_severity_requires_second_approval() {
     let mut w = World::with(crate::Settings { two_person_severities: vec![1, 2], ..settings() }, Phase::Assist);
     let (id, _) = w.propose(limit(service("shop", 1)));
     approve(&mut w, &id);
@@ -126,7 +126,7 @@ fn a_severity_that_rises_after_one_yes_asks_for_a_second() {
 }
 
 #[test]
-fn an_approved_act_may_have_to_queue() {
+fn approved_action_may_queue() {
     let (mut w, first) = asked();
     let (second, _) = w.propose(resize(service("shop", 2)));
     approve(&mut w, &first);
@@ -134,7 +134,7 @@ fn an_approved_act_may_have_to_queue() {
     w.read();
     refresh(&mut w, &first);
     let (digest, evidence_echo) = (w.entry(&second).digest, w.now);
-    let reply = w.say(&Principal::Agent(AgentKind::FinOps), Command::Refresh { entry: second.clone(), digest, evidence_echo });
+    let reply = w.send(&Principal::Agent(AgentKind::FinOps), Command::Refresh { entry: second.clone(), digest, evidence_echo });
     assert_eq!(reply, Reply::Decided { entry: second.clone(), ruling: Ruling::Queued { position: 0 } });
     w.claim(&first);
     w.report(&first, applied());

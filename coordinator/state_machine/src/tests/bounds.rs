@@ -13,7 +13,7 @@ use picket_core::time::Timestamp;
 use std::sync::Arc;
 
 #[test]
-fn answers_are_kept_within_a_bound_per_principal_and_forgotten_by_age() {
+fn cached_answers_are_bounded_and_expire() {
     let mut w = World::with(Settings { requests_max: 4, ..settings() }, Phase::Observe);
     w.after_ms(5 * 60_000 + 1);
     for _ in 0..4 {
@@ -36,7 +36,7 @@ fn too_many_open_entries_deny() {
 }
 
 #[test]
-fn one_agent_asks_once_about_a_service() {
+fn allows_one_open_entry_per_agent_and_service() {
     let mut w = World::with(settings(), Phase::Assist);
     w.propose(limit(service("shop", 1)));
     assert_eq!(w.denied(limit(service("shop", 1))), [L::TargetBusy]);
@@ -67,7 +67,7 @@ fn entries_are_the_open_ones_and_the_newest_ended() {
 }
 
 #[test]
-fn nonsense_is_refused_before_it_is_kept() {
+fn rejects_malformed_commands() {
     let mut w = World::new();
     let bad = [
         Proposal { confidence: f64::NAN, ..limit(service("shop", 1)) },
@@ -77,17 +77,17 @@ fn nonsense_is_refused_before_it_is_kept() {
     ];
     for proposal in bad {
         let before = w.state.revision();
-        assert_eq!(rules(w.say(&Principal::Agent(AgentKind::Sre), Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
+        assert_eq!(rules(w.send(&Principal::Agent(AgentKind::Sre), Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
         assert_eq!(w.state.revision(), before);
     }
     w.facts.services.get_mut(&service("shop", 1)).unwrap().error_budget_burn = f64::INFINITY;
     w.facts.seq += 1;
     let facts = Box::new(w.facts.clone());
-    assert_eq!(rules(w.say(&observer(), Command::PostFacts { facts })), [L::Malformed]);
+    assert_eq!(rules(w.send(&observer(), Command::PostFacts { facts })), [L::Malformed]);
 }
 
 #[test]
-fn a_snapshot_is_the_state() {
+fn snapshot_round_trips() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, regressed());
@@ -114,7 +114,7 @@ fn settings_that_contradict_an_invariant_are_refused() {
 }
 
 #[test]
-fn the_port_in_memory_answers_signs_and_watches() {
+fn in_memory_coordinator_answers_signs_and_watches() {
     use picket_core::coordination::Answer;
     use picket_core::ports::Coordinator as _;
     let clock: crate::RunClock = Arc::new(|| Timestamp(5_000_000));

@@ -30,16 +30,16 @@ fn scopes(n: usize) -> Vec<Scope> {
 }
 
 fn acquire(w: &mut World, n: usize) -> Reply {
-    w.say(&human(), Command::AcquireLease { scopes: scopes(n), ttl_ms: 5_000 })
+    w.send(&human(), Command::AcquireLease { scopes: scopes(n), ttl_ms: 5_000 })
 }
 
 fn queue(w: &mut World, id: &str, n: usize) -> Reply {
     let command = Command::QueueLease { scopes: scopes(n), ttl_ms: 5_000, priority: Default::default() };
-    w.say_as(&human(), Request { request_id: id.into(), command }).answer
+    w.send_as(&human(), Request { request_id: id.into(), command }).answer
 }
 
 #[test]
-fn leases_and_waiters() {
+fn bounds_leases_and_waiters() {
     let mut w = with(Settings { leases_max: 3, waiters_max: 2, ..settings() });
     for n in 0..3 {
         assert!(matches!(acquire(&mut w, n), Reply::Leased { .. }));
@@ -57,7 +57,7 @@ fn leases_and_waiters() {
 }
 
 #[test]
-fn tokens_of_free_scopes_are_forgotten_and_rise_all_the_same() {
+fn tokens_increase_after_scope_is_evicted() {
     let mut w = with(Settings { tokens_remembered_max: 4, ..settings() });
     let mut last = FencingToken(0);
     for n in 0..40 {
@@ -65,20 +65,20 @@ fn tokens_of_free_scopes_are_forgotten_and_rise_all_the_same() {
         let Reply::Leased { tokens, .. } = acquire(&mut w, n % 8) else { panic!() };
         assert!(tokens[&scope[0]] > last);
         last = tokens[&scope[0]];
-        w.say(&human(), Command::ReleaseLease { scope: scope[0].clone(), token: last });
+        w.send(&human(), Command::ReleaseLease { scope: scope[0].clone(), token: last });
         assert!(w.state.leases.tokens_remembered() <= 4);
     }
     assert_eq!(w.state.leases.tokens_remembered(), 4);
 }
 
 #[test]
-fn tokens_themselves() {
+fn bounds_token_counter() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     w.state.tokens.spend_nearly_all();
     w.twin = w.state.clone();
     full(acquire(&mut w, 0), "tokens");
-    full(w.say(&observer(), Command::Register), "tokens");
+    full(w.send(&observer(), Command::Register), "tokens");
     w.grade(&id, regressed());
     assert_eq!(w.at(&w.entry(&id).child.unwrap()), S::Permitted, "what is under way still finds one");
     let state = w.state.clone().restore(&RestoreOrder { by: human(), restore_epoch: 1, at: w.now }).unwrap();
@@ -86,7 +86,7 @@ fn tokens_themselves() {
 }
 
 #[test]
-fn open_entries_and_their_histories() {
+fn bounds_open_entries_and_histories() {
     let mut w = World::with(Settings { entries_open_max: 1, ..settings() }, Phase::Assist);
     w.propose(limit(service("shop", 1)));
     let (id, _) = w.propose(limit(service("shop", 2)));
@@ -106,11 +106,11 @@ fn open_entries_and_their_histories() {
     };
     full(refused, "history");
     assert!((64..=66).contains(&w.entry(&id).history.len()), "one way round is two states");
-    assert_eq!(w.say(&human(), Command::Resolve { entry: id, resolution: Resolution::Settled }), Reply::Done);
+    assert_eq!(w.send(&human(), Command::Resolve { entry: id, resolution: Resolution::Settled }), Reply::Done);
 }
 
 #[test]
-fn what_nobody_could_grade_does_not_fill_the_ledger() {
+fn inconclusive_entries_do_not_fill_ledger() {
     let limits = LimitRules { breaker_failures: 100, ..LimitRules::default() };
     let mut w = with(Settings { entries_open_max: 4, limits, ..settings() });
     for n in 0..12 {
@@ -122,7 +122,7 @@ fn what_nobody_could_grade_does_not_fill_the_ledger() {
 }
 
 #[test]
-fn cooldowns() {
+fn bounds_cooldowns() {
     let mut w = with(Settings { cooldowns_max: 2, ..settings() });
     for n in 0..2 {
         let id = w.done(limit(service("shop", n)));
@@ -137,17 +137,17 @@ fn cooldowns() {
 }
 
 #[test]
-fn clusters() {
+fn bounds_clusters() {
     let mut w = with(Settings { clusters_max: 2, ..settings() });
     w.register(&Principal::Actuator("west".into()));
     w.register(&Principal::Observer("west".into()));
-    full(w.say(&Principal::Actuator("north".into()), Command::Register), "clusters_max");
-    w.say(&human(), Command::RetireCluster { cluster: "west".into(), why: "gone".into() });
+    full(w.send(&Principal::Actuator("north".into()), Command::Register), "clusters_max");
+    w.send(&human(), Command::RetireCluster { cluster: "west".into(), why: "gone".into() });
     w.register(&Principal::Actuator("north".into()));
 }
 
 #[test]
-fn episodes() {
+fn bounds_episodes() {
     let mut w = with(Settings { episodes_max: 2, ..settings() });
     let judge = |w: &mut World, episode: &str| {
         let adjudication = Adjudication {
@@ -160,7 +160,7 @@ fn episodes() {
             by: String::new(),
             at: Timestamp(0),
         };
-        w.say(&human(), Command::Adjudicate { adjudication })
+        w.send(&human(), Command::Adjudicate { adjudication })
     };
     assert_eq!((judge(&mut w, "a"), judge(&mut w, "b"), judge(&mut w, "a")), (Reply::Done, Reply::Done, Reply::Done));
     full(judge(&mut w, "c"), "episodes_max");
@@ -172,32 +172,32 @@ fn person(n: usize) -> Principal {
     Principal::Human(format!("p{n}"))
 }
 
-fn say(w: &mut World, who: &Principal, n: usize) -> Reply {
+fn send(w: &mut World, who: &Principal, n: usize) -> Reply {
     let command = Command::ReleaseLease { scope: scopes(0)[0].clone(), token: FencingToken(0) };
-    w.say_as(who, Request { request_id: format!("q{n}").into(), command }).answer
+    w.send_as(who, Request { request_id: format!("q{n}").into(), command }).answer
 }
 
 #[test]
-fn answers() {
+fn bounds_cached_answers() {
     let mut w = with(Settings { requests_max: 20, requests_total_max: 40, principals_max: 8, ..settings() });
     let kept = w.state.answers_kept();
     for n in 0..20 {
-        assert_eq!(rules(say(&mut w, &person(1), n)), [L::NotAllowed]);
+        assert_eq!(rules(send(&mut w, &person(1), n)), [L::NotAllowed]);
     }
-    full(say(&mut w, &person(1), 20), "requests_max");
+    full(send(&mut w, &person(1), 20), "requests_max");
     for n in 0..20 - kept {
-        assert_eq!(rules(say(&mut w, &person(2), n)), [L::NotAllowed], "nobody's bound is another's");
+        assert_eq!(rules(send(&mut w, &person(2), n)), [L::NotAllowed], "nobody's bound is another's");
     }
-    full(say(&mut w, &person(3), 0), "requests_total_max");
+    full(send(&mut w, &person(3), 0), "requests_total_max");
     // A client that confirms its answers makes room for new ones.
     let forget = Command::ForgetAnswers { requests: (0..20).map(|n| RequestId(format!("q{n}"))).collect() };
-    assert_eq!(w.say(&person(1), forget), Reply::Done);
+    assert_eq!(w.send(&person(1), forget), Reply::Done);
     assert_eq!(w.state.answers_kept(), 20);
-    assert_eq!(rules(say(&mut w, &person(1), 20)), [L::NotAllowed]);
+    assert_eq!(rules(send(&mut w, &person(1), 20)), [L::NotAllowed]);
     let many = Command::ForgetAnswers { requests: vec!["x".into(); 1025] };
-    full(w.say(&person(1), many), "answers to forget");
+    full(w.send(&person(1), many), "answers to forget");
     for n in 3.. {
-        match say(&mut w, &person(n), 0) {
+        match send(&mut w, &person(n), 0) {
             Reply::Refused { violations } if violations[0].rule == L::NotAllowed => assert!(n < 20),
             other => return full(other, "principals_max"),
         }
@@ -205,7 +205,7 @@ fn answers() {
 }
 
 #[test]
-fn journals_and_what_they_name() {
+fn bounds_journal_uploads() {
     let mut w = World::new();
     let state = w.state.clone().restore(&RestoreOrder { by: human(), restore_epoch: 1, at: w.now }).unwrap();
     w.replace(state);
@@ -220,7 +220,7 @@ fn journals_and_what_they_name() {
     };
     let upload = |w: &mut World, acts| {
         let actuator_epoch = w.actuator;
-        w.say(&actuator(), Command::UploadJournal { actuator_epoch, acts, last: false })
+        w.send(&actuator(), Command::UploadJournal { actuator_epoch, acts, last: false })
     };
     full(upload(&mut w, page(0, 257)), "journal page");
     assert_eq!(upload(&mut w, page(0, 256)), Reply::Done);
@@ -233,15 +233,15 @@ fn journals_and_what_they_name() {
 }
 
 #[test]
-fn facts_and_scopes_of_one_message() {
+fn bounds_facts_and_scopes_per_command() {
     let mut w = World::new();
     let one = w.facts.services.values().next().unwrap().clone();
     w.facts.services = (0..10_001).map(|n| (service("shop", n), one.clone())).collect();
     w.facts.seq += 1;
     let facts = Box::new(w.facts.clone());
-    let Reply::Refused { violations } = w.say(&observer(), Command::PostFacts { facts }) else { panic!() };
+    let Reply::Refused { violations } = w.send(&observer(), Command::PostFacts { facts }) else { panic!() };
     assert!(violations[0].rule == L::Malformed && violations[0].reason.contains("10001 services, 10000 are allowed"));
     let many = (0..17).flat_map(scopes).collect();
-    let Reply::Refused { violations } = w.say(&human(), Command::AcquireLease { scopes: many, ttl_ms: 5_000 }) else { panic!() };
+    let Reply::Refused { violations } = w.send(&human(), Command::AcquireLease { scopes: many, ttl_ms: 5_000 }) else { panic!() };
     assert!(violations[0].reason.contains("1 to 16 scopes"));
 }

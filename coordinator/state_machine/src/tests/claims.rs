@@ -10,7 +10,7 @@ use picket_core::limits::LimitRule as L;
 use picket_core::outcome::Report;
 
 #[test]
-fn every_wrong_claim_is_refused_and_a_right_one_still_works() {
+fn invalid_claims_do_not_consume_permit() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     let good = w.claim_of(&id);
@@ -39,7 +39,7 @@ fn a_permit_expires() {
 }
 
 #[test]
-fn old_facts_lead_to_no_claim_and_new_ones_do() {
+fn claim_requires_fresh_facts() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.after_ms(10_001);
@@ -49,7 +49,7 @@ fn old_facts_lead_to_no_claim_and_new_ones_do() {
 }
 
 #[test]
-fn a_budget_that_shrank_leads_to_no_claim() {
+fn claim_rechecks_budget() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.facts.services.get_mut(&service("pay", 1)).unwrap().disrupted_by_others = 16;
@@ -62,15 +62,15 @@ fn a_retried_claim_gets_the_first_answer() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     let request = Request { request_id: "once".into(), command: Command::Claim { claim: w.claim_of(&id) } };
-    let first = w.say_as(&actuator(), request.clone());
+    let first = w.send_as(&actuator(), request.clone());
     assert_eq!(first.changed, [id]);
     w.after_ms(1_000);
-    let again = w.say_as(&actuator(), request);
+    let again = w.send_as(&actuator(), request);
     assert_eq!((again.answer, again.changed), (first.answer, vec![]));
 }
 
 #[test]
-fn a_claim_nobody_reports_is_not_knowable_and_keeps_scope_and_budget() {
+fn unreported_claim_is_indeterminate_and_keeps_scope_and_budget() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
@@ -95,13 +95,13 @@ fn the_next_actuator_reports_for_a_dead_one() {
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
     let late = Command::Report { entry: id.clone(), actuator_epoch: deposed, report: applied() };
-    assert_eq!(rules(w.say(&actuator(), late)), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&actuator(), late)), [L::NotAllowed]);
     assert_eq!(w.report(&id, applied()), Reply::Done);
     assert_eq!(w.at(&id), S::Observing);
 }
 
 #[test]
-fn nobody_graded_it() {
+fn ungraded_action_becomes_inconclusive() {
     let mut w = World::new();
     let id = w.done(restart(service("shop", 1)));
     w.after_ms(20 * 60_000 + 9_999);
@@ -111,7 +111,7 @@ fn nobody_graded_it() {
 }
 
 #[test]
-fn what_only_partly_landed_is_taken_back_when_it_can_be() {
+fn undoes_partial_write_if_reversible() {
     let landed = |w: &mut World, id| {
         w.claim(id);
         let Report::Applied { receipt } = applied() else { panic!() };

@@ -1,7 +1,7 @@
 //! A person's denial is final for its incident.
 
 use super::world::*;
-use crate::denials::KEPT_MS;
+use crate::denials::RETENTION_MS;
 use crate::{Reply, RuleLevel, Ruling, Settings};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
@@ -20,15 +20,15 @@ fn scale(n: usize, replicas: u32) -> Proposal {
 fn deny(w: &mut World, proposal: Proposal) {
     let (entry, ruling) = w.propose(proposal);
     assert_eq!(ruling, Ruling::AwaitingApproval);
-    assert_eq!(w.say(&human(), Command::Deny { entry, why: "not today".into() }), Reply::Done);
+    assert_eq!(w.send(&human(), Command::Deny { entry, why: "not today".into() }), Reply::Done);
 }
 
-fn is_asked(w: &mut World, proposal: Proposal) -> bool {
+fn awaits_approval(w: &mut World, proposal: Proposal) -> bool {
     w.propose(proposal).1 == Ruling::AwaitingApproval
 }
 
 #[test]
-fn what_a_person_denied_is_refused_to_every_agent_for_as_long_as_its_incident() {
+fn denial_applies_to_all_agents_for_the_incident() {
     let mut w = World::with(settings(), Phase::Assist);
     deny(&mut w, scale(1, 5));
     // The second replica is loaded from a snapshot. Both must give every answer below.
@@ -40,7 +40,7 @@ fn what_a_person_denied_is_refused_to_every_agent_for_as_long_as_its_incident() 
 }
 
 #[test]
-fn a_no_is_to_one_kind_of_act_on_one_workload_for_one_incident() {
+fn denial_is_specific_to_kind_workload_and_incident() {
     for other in [
         limit(service("shop", 1)),
         Proposal { incident: "inc-s1".into(), ..scale(2, 5) },
@@ -48,12 +48,12 @@ fn a_no_is_to_one_kind_of_act_on_one_workload_for_one_incident() {
     ] {
         let mut w = World::with(settings(), Phase::Assist);
         deny(&mut w, scale(1, 5));
-        assert!(is_asked(&mut w, other.clone()), "{other:?}");
+        assert!(awaits_approval(&mut w, other.clone()), "{other:?}");
     }
 }
 
 #[test]
-fn a_no_outlives_its_entry_in_the_ledger() {
+fn denial_outlives_ledger_entry() {
     let mut w = World::with(Settings { entries_ended_max: 3, ..settings() }, Phase::Assist);
     deny(&mut w, scale(1, 5));
     for n in 2..8 {
@@ -64,27 +64,27 @@ fn a_no_outlives_its_entry_in_the_ledger() {
 }
 
 #[test]
-fn a_no_is_forgotten_a_week_after_anybody_asked() {
+fn denial_expires_a_week_after_last_proposal() {
     let mut w = World::with(settings(), Phase::Assist);
     deny(&mut w, scale(1, 5));
     for _ in 0..2 {
-        w.after_ms(KEPT_MS - 60_000);
+        w.after_ms(RETENTION_MS - 60_000);
         w.read();
         assert_eq!(w.denied(scale(1, 5)), [L::DeniedBefore], "its incident still goes on");
     }
-    w.after_ms(KEPT_MS);
+    w.after_ms(RETENTION_MS);
     w.read();
-    assert!(is_asked(&mut w, scale(1, 5)));
+    assert!(awaits_approval(&mut w, scale(1, 5)));
 }
 
 #[test]
-fn the_first_level_of_rules_asks_again_and_its_snapshot_is_as_it_was() {
+fn first_rule_level_stores_no_denials() {
     let mut w = World::with(settings(), Phase::Assist);
     let mut old = w.state.clone();
     old.rule_level = RuleLevel::FIRST;
     w.replace(old);
     deny(&mut w, scale(1, 5));
-    assert!(is_asked(&mut w, scale(1, 5)));
+    assert!(awaits_approval(&mut w, scale(1, 5)));
     let snapshot = serde_json::to_value(&w.state).unwrap();
     assert!(snapshot.get("denials").is_none() && snapshot.get("rule_level").is_none());
 }

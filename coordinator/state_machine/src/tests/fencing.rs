@@ -21,7 +21,7 @@ fn silent() -> (World, EntryId) {
 }
 
 #[test]
-fn what_a_person_resolves_keeps_scope_and_budget_until_its_fence_is_confirmed() {
+fn resolved_entry_keeps_scope_and_budget_until_fenced() {
     for (resolution, at) in [(Resolution::Failed, S::Failed), (Resolution::Settled, S::Settled)] {
         let (mut w, id) = silent();
         assert_eq!(w.resolve(&id, resolution), Reply::Done);
@@ -60,7 +60,7 @@ fn a_late_proof_confirms_the_fence_and_changes_no_state() {
 }
 
 #[test]
-fn whoever_cannot_tell_and_has_no_fence_says_so_again_with_one() {
+fn repeated_cannot_tell_report_confirms_fence() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
@@ -70,13 +70,13 @@ fn whoever_cannot_tell_and_has_no_fence_says_so_again_with_one() {
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
     let late = Command::Report { entry: id.clone(), actuator_epoch: deposed, report: cannot_tell(true) };
-    assert_eq!(rules(w.say(&actuator(), late)), [L::NotAllowed], "only the actuator in office raises fences");
+    assert_eq!(rules(w.send(&actuator(), late)), [L::NotAllowed], "only the actuator in office raises fences");
     assert_eq!(w.report(&id, cannot_tell(true)), Reply::Done);
     assert!(w.leases().is_empty() && w.entry(&id).is_over());
 }
 
 #[test]
-fn nothing_is_taken_back_before_the_fence() {
+fn undo_waits_for_fence() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
@@ -111,7 +111,7 @@ fn stopping_is_shown_while_a_resolved_act_waits_for_its_fence() {
     w.stop(false);
     w.resolve(&id, Resolution::Failed);
     let (actuator_epoch, stop_epoch) = (w.actuator, w.stop_epoch());
-    w.say(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch });
+    w.send(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch });
     let shown = w.state.status().stop;
     assert_eq!((shown.stopping, shown.open_claims, shown.fences_missing.len()), (true, 1, 0));
     w.report(&id, cannot_tell(true));
@@ -120,7 +120,7 @@ fn stopping_is_shown_while_a_resolved_act_waits_for_its_fence() {
 }
 
 #[test]
-fn what_waits_for_a_fence_is_not_forgotten_among_the_ended() {
+fn unfenced_entry_is_not_evicted() {
     let mut w = World::with(Settings { entries_ended_max: 2, ..settings() }, Phase::Autonomous);
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
@@ -135,11 +135,11 @@ fn what_waits_for_a_fence_is_not_forgotten_among_the_ended() {
 }
 
 #[test]
-fn a_cluster_that_is_gone_needs_no_fence() {
+fn retired_cluster_needs_no_fence() {
     let (mut w, id) = silent();
     let retire = Command::RetireCluster { cluster: CLUSTER.into(), why: "gone".into() };
-    assert_eq!(rules(w.say(&human(), retire.clone())), [L::TargetBusy], "a person must resolve it");
+    assert_eq!(rules(w.send(&human(), retire.clone())), [L::TargetBusy], "a person must resolve it");
     w.resolve(&id, Resolution::Failed);
-    assert_eq!(w.say(&human(), retire), Reply::Done);
+    assert_eq!(w.send(&human(), retire), Reply::Done);
     assert!(w.leases().is_empty() && w.entry(&id).is_over());
 }

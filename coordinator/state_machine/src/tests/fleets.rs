@@ -27,7 +27,7 @@ struct Pods {
 }
 
 #[derive(Clone, Debug)]
-struct Wish {
+struct PlannedAction {
     service: prop::sample::Index,
     kind: u8,
     confidence: f64,
@@ -39,9 +39,9 @@ fn pods() -> impl Strategy<Value = Pods> {
     (0u32..12, 0u32..3, 0u32..2).prop_map(|(ready, missing, others)| Pods { ready, missing, others })
 }
 
-fn wish() -> impl Strategy<Value = Wish> {
+fn planned_action() -> impl Strategy<Value = PlannedAction> {
     let confidence = prop::sample::select(vec![0.99, 0.99, 0.99, 0.2, f64::NAN, f64::INFINITY]);
-    (any::<prop::sample::Index>(), 0u8..5, confidence, 0u8..3).prop_map(|(service, kind, confidence, goes)| Wish {
+    (any::<prop::sample::Index>(), 0u8..5, confidence, 0u8..3).prop_map(|(service, kind, confidence, goes)| PlannedAction {
         service,
         kind,
         confidence,
@@ -49,7 +49,7 @@ fn wish() -> impl Strategy<Value = Wish> {
     })
 }
 
-fn proposal(wish: &Wish, service: ServiceId, pods: &Pods) -> Proposal {
+fn proposal(wish: &PlannedAction, service: ServiceId, pods: &Pods) -> Proposal {
     let made = match wish.kind {
         0 => limit(service),
         1 => restart(service),
@@ -124,7 +124,7 @@ proptest! {
     fn no_sequence_of_proposals_exceeds_the_budget(
         thousandths in 0u32..=250,
         fleet in prop::collection::vec(pods(), 1..60),
-        wishes in prop::collection::vec(wish(), 1..80),
+        wishes in prop::collection::vec(planned_action(), 1..80),
     ) {
         let mut w = world(&fleet, thousandths);
         let mut account = Account { fleet: fleet.clone(), thousandths, open: Vec::new() };
@@ -133,7 +133,7 @@ proptest! {
             let proposal = proposal(&wish, at(n), &fleet[n]);
             if !wish.confidence.is_finite() {
                 let who = Principal::Agent(proposal.agent);
-                prop_assert_eq!(rules(w.say(&who, Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
+                prop_assert_eq!(rules(w.send(&who, Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
                 continue;
             }
             let (id, ruling) = w.propose(proposal);
@@ -153,7 +153,7 @@ proptest! {
 }
 
 #[test]
-fn a_fleet_of_one_pod_or_none_is_left_to_people() {
+fn denies_actions_in_tiny_fleet() {
     for ready in [0, 1] {
         let mut w = world(&[Pods { ready, missing: 0, others: 0 }], 250);
         let denied = w.denied(limit(at(0)));
@@ -162,13 +162,13 @@ fn a_fleet_of_one_pod_or_none_is_left_to_people() {
 }
 
 #[test]
-fn a_ratio_that_is_none_never_comes_into_force() {
+fn rejects_invalid_ratio() {
     let mut w = World::new();
     for ratio in [f64::NAN, f64::INFINITY, -0.1, 0.26, 1.0] {
         let limits = LimitRules { max_fleet_restart_ratio: ratio, ..LimitRules::default() };
         let policy = Policy { version: 1, limits, ..w.state.policy() };
         // The request does not go through JSON, which cannot represent such numbers.
-        let reply = w.say(&human(), Command::SetPolicy { policy: Box::new(policy) });
+        let reply = w.send(&human(), Command::SetPolicy { policy: Box::new(policy) });
         assert!(matches!(reply, Reply::Refused { .. }), "{ratio}");
     }
 }

@@ -20,16 +20,16 @@ fn sre(w: &World) -> PhaseState {
 }
 
 #[test]
-fn a_shadowed_act_is_judged_once_by_what_people_did() {
+fn operator_change_judges_shadowed_action_once() {
     let mut w = World::with(settings(), Phase::Observe);
     let (id, _) = w.propose(limit(service("shop", 1)));
     let said = evidence(&w, &id, true);
-    assert_eq!(w.say(&observer(), said), Reply::Done);
+    assert_eq!(w.send(&observer(), said), Reply::Done);
     assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 1));
     let kept = w.entry(&id).by_others.unwrap();
     assert_eq!((kept.by.as_str(), kept.at), ("kubectl-rollout", w.now), "on record with its source and the coordinator's time");
     let again = evidence(&w, &id, false);
-    assert_eq!(w.say(&observer(), again), Reply::Done);
+    assert_eq!(w.send(&observer(), again), Reply::Done);
     assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 1), "told twice, counted once");
     let adjudication = Adjudication {
         incident: w.entry(&id).proposal.incident.clone(),
@@ -41,34 +41,34 @@ fn a_shadowed_act_is_judged_once_by_what_people_did() {
         by: String::new(),
         at: Timestamp(0),
     };
-    w.say(&human(), Command::Adjudicate { adjudication });
+    w.send(&human(), Command::Adjudicate { adjudication });
     assert_eq!(sre(&w).episodes, 1, "nor once more by a person");
 }
 
 #[test]
-fn what_contradicts_it_counts_against_it() {
+fn contradicting_change_counts_against_agent() {
     let mut w = World::with(settings(), Phase::Assist);
     let (id, _) = w.propose(limit(service("shop", 1)));
     let said = evidence(&w, &id, false);
-    assert_eq!(w.say(&observer(), said), Reply::Done);
+    assert_eq!(w.send(&observer(), said), Reply::Done);
     assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 0));
 }
 
 #[test]
-fn only_the_observer_in_office_is_believed_and_never_of_what_picket_did_itself() {
+fn evidence_needs_current_observer_and_unclaimed_entry() {
     let mut w = World::with(settings(), Phase::Autonomous);
     let (id, _) = w.propose(limit(service("shop", 1)));
     for who in [human(), actuator(), Principal::Agent(AgentKind::Sre), Principal::Observer("west".into())] {
         let said = evidence(&w, &id, true);
-        assert_eq!(rules(w.say(&who, said)), [L::NotAllowed], "{who}");
+        assert_eq!(rules(w.send(&who, said)), [L::NotAllowed], "{who}");
     }
     let mut deposed = evidence(&w, &id, true);
     if let Command::ForeignEvidence { observer_epoch, .. } = &mut deposed {
         *observer_epoch = 0;
     }
-    assert_eq!(rules(w.say(&observer(), deposed)), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&observer(), deposed)), [L::NotAllowed]);
     w.claim(&id);
     let said = evidence(&w, &id, true);
-    assert_eq!(rules(w.say(&observer(), said)), [L::NotAllowed], "picket's own act proves nothing");
+    assert_eq!(rules(w.send(&observer(), said)), [L::NotAllowed], "picket's own act proves nothing");
     assert_eq!(sre(&w).episodes, 0);
 }

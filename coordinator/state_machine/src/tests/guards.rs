@@ -22,7 +22,7 @@ fn to_zero(service: ServiceId) -> Proposal {
     Proposal { cause: Cause::IdleService, action, ..resize(service) }
 }
 
-fn know(w: &mut World, service: &ServiceId, change: impl FnOnce(&mut ServiceFacts)) {
+fn set_facts(w: &mut World, service: &ServiceId, change: impl FnOnce(&mut ServiceFacts)) {
     change(w.facts.services.get_mut(service).unwrap());
     w.read();
 }
@@ -35,15 +35,15 @@ fn asked_about(w: &World, id: &EntryId) -> Vec<L> {
 
 fn approve(w: &mut World, id: &EntryId) {
     let (entry, stop_epoch) = (w.entry(id), w.stop_epoch());
-    let approved = w.say(&human(), Command::Approve { entry: id.clone(), digest: entry.digest.clone(), stop_epoch });
+    let approved = w.send(&human(), Command::Approve { entry: id.clone(), digest: entry.digest.clone(), stop_epoch });
     assert_eq!(approved, Reply::Done);
     w.read();
     let refresh = Command::Refresh { entry: id.clone(), digest: entry.digest, evidence_echo: w.state.now() };
-    w.say(&Principal::Agent(entry.proposal.agent), refresh);
+    w.send(&Principal::Agent(entry.proposal.agent), refresh);
 }
 
 #[test]
-fn the_clusters_dns_is_not_scaled_to_zero_without_a_person() {
+fn scaling_cluster_dns_to_zero_needs_approval() {
     let coredns = ServiceId::new(CLUSTER, "kube-system", "coredns");
     // Facts of an observer that knows I13, and of an observer of an older release.
     for guard in [Guard::SystemNamespace, Guard::Unknown] {
@@ -61,24 +61,24 @@ fn the_clusters_dns_is_not_scaled_to_zero_without_a_person() {
 }
 
 #[test]
-fn what_became_protected_since_the_permit_is_not_claimed() {
+fn claim_rechecks_guard() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
-    know(&mut w, &service("shop", 1), |known| known.guard = Guard::Webhook);
+    set_facts(&mut w, &service("shop", 1), |known| known.guard = Guard::Webhook);
     assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed, L::Guarded]));
-    know(&mut w, &service("shop", 1), |known| (known.guard, known.kept_ready) = (Guard::Free, Some(0)));
+    set_facts(&mut w, &service("shop", 1), |known| (known.guard, known.kept_ready) = (Guard::Free, Some(0)));
     assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed, L::LastReadyPod]));
-    know(&mut w, &service("shop", 1), |known| known.kept_ready = Some(1));
+    set_facts(&mut w, &service("shop", 1), |known| known.kept_ready = Some(1));
     w.claim(&id);
 }
 
 #[test]
-fn one_that_waits_for_its_scope_is_asked_about_when_its_turn_comes() {
+fn queued_entry_rechecks_guard_when_granted() {
     let mut w = World::new();
     let first = w.permitted(limit(service("shop", 1)));
     let (second, ruling) = w.propose(resize(service("shop", 2)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
-    know(&mut w, &service("shop", 2), |known| known.guard = Guard::ApiService);
+    set_facts(&mut w, &service("shop", 2), |known| known.guard = Guard::ApiService);
     w.claim(&first);
     w.report(&first, applied());
     w.grade(&first, recovered());
@@ -87,10 +87,10 @@ fn one_that_waits_for_its_scope_is_asked_about_when_its_turn_comes() {
 }
 
 #[test]
-fn an_undo_restores_what_was_and_asks_nobody() {
+fn undo_needs_no_approval() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
-    know(&mut w, &service("shop", 1), |known| (known.guard, known.kept_ready) = (Guard::ClusterDns, Some(0)));
+    set_facts(&mut w, &service("shop", 1), |known| (known.guard, known.kept_ready) = (Guard::ClusterDns, Some(0)));
     w.grade(&id, regressed());
     let child = w.entry(&id).child.unwrap();
     assert_eq!(w.at(&child), S::Permitted);
@@ -98,26 +98,26 @@ fn an_undo_restores_what_was_and_asks_nobody() {
 }
 
 /// A node at the first rule level that receives an observer's facts.
-struct First {
+struct FirstLevelNode {
     state: State,
     said: u64,
 }
 
-impl First {
-    fn say(&mut self, who: &Principal, command: Command) -> Response {
+impl FirstLevelNode {
+    fn send(&mut self, who: &Principal, command: Command) -> Response {
         self.said += 1;
         let request = Request { request_id: format!("r{}", self.said).into(), command };
         apply(&mut self.state, &Attributed::new(who.clone(), request), picket_core::time::Timestamp(1_000_000))
     }
 
-    fn told(facts: ClusterFacts) -> Self {
+    fn with_facts(facts: ClusterFacts) -> Self {
         let mut node = Self { state: State::new(settings()), said: 0 };
-        let Reply::Epoch { epoch: observer_epoch } = node.say(&observer(), Command::Register).answer else { panic!() };
+        let Reply::Epoch { epoch: observer_epoch } = node.send(&observer(), Command::Register).answer else { panic!() };
         for phase in [Phase::Assist, Phase::Autonomous] {
-            node.say(&human(), Command::SetPhase { agent: AgentKind::FinOps, phase, stop_epoch: 0, why: "test".into() });
+            node.send(&human(), Command::SetPhase { agent: AgentKind::FinOps, phase, stop_epoch: 0, why: "test".into() });
         }
         let facts = ClusterFacts { observer_epoch, seq: 1, echo: node.state.now(), ..facts };
-        assert_eq!(node.say(&observer(), Command::PostFacts { facts: Box::new(facts) }).answer, Reply::Done);
+        assert_eq!(node.send(&observer(), Command::PostFacts { facts: Box::new(facts) }).answer, Reply::Done);
         node
     }
 }
@@ -125,27 +125,27 @@ impl First {
 /// A log from before the second level leads to the same decisions and the same stored bytes as
 /// before.
 #[test]
-fn below_its_level_nothing_of_this_counts_or_is_kept() {
+fn first_rule_level_ignores_guards() {
     let newer = facts();
     let mut older = newer.clone();
     for known in older.services.values_mut() {
         (known.guard, known.kept_ready) = (Guard::Unknown, None);
     }
-    let [mut one, mut other] = [newer, older].map(First::told);
+    let [mut one, mut other] = [newer, older].map(FirstLevelNode::with_facts);
     assert_eq!(one.state.rule_level(), RuleLevel::FIRST);
     for node in [&mut one, &mut other] {
         let proposal = Proposal { id: "p".into(), evidence_echo: node.state.now(), ..to_zero(service("shop", 1)) };
-        let answer = node.say(&Principal::Agent(AgentKind::FinOps), Command::Propose { proposal: Box::new(proposal) }).answer;
+        let answer = node.send(&Principal::Agent(AgentKind::FinOps), Command::Propose { proposal: Box::new(proposal) }).answer;
         assert!(matches!(answer, Reply::Decided { ruling: Ruling::Permitted, .. }), "{answer:?}");
     }
-    let bytes = |node: &First| serde_json::to_string(&node.state).unwrap();
+    let bytes = |node: &FirstLevelNode| serde_json::to_string(&node.state).unwrap();
     assert_eq!(bytes(&one), bytes(&other));
     for unknown in ["guard", "kept_ready", "I13", "rule_level"] {
         assert!(!bytes(&one).contains(unknown), "{unknown} is not known to an older node");
     }
-    one.say(&Principal::Node(1), Command::RaiseRules { level: RuleLevel::SECOND.0 });
+    one.send(&Principal::Node(1), Command::RaiseRules { level: RuleLevel::SECOND.0 });
     let proposal = Proposal { id: "q".into(), evidence_echo: one.state.now(), ..to_zero(service("pay", 2)) };
-    let answer = one.say(&Principal::Agent(AgentKind::FinOps), Command::Propose { proposal: Box::new(proposal) }).answer;
+    let answer = one.send(&Principal::Agent(AgentKind::FinOps), Command::Propose { proposal: Box::new(proposal) }).answer;
     assert!(matches!(answer, Reply::Decided { ruling: Ruling::AwaitingApproval, .. }), "{answer:?}");
 }
 
@@ -167,7 +167,7 @@ proptest! {
     /// Whatever is known or unknown about a workload, an action only runs without approval if it is
     /// known to be harmless.
     #[test]
-    fn nothing_goes_alone_that_is_not_known_to_be_harmless(
+    fn only_known_safe_actions_skip_approval(
         guard in prop::sample::select(GUARDS.to_vec()),
         ready in 0u32..5,
         kept_ready in prop::option::of(0u32..5),
@@ -176,7 +176,7 @@ proptest! {
     ) {
         let mut w = World::new();
         let at = service("shop", 1);
-        know(&mut w, &at, |known| {
+        set_facts(&mut w, &at, |known| {
             (known.guard, known.ready, known.kept_ready) = (guard, ready, kept_ready);
             if label {
                 known.labels.insert(SCALE_TO_ZERO.to_owned(), "true".to_owned());

@@ -73,8 +73,8 @@ fn a_retried_proposal_gets_its_entry_and_permit_again() {
     let mut w = World::new();
     let proposal = Proposal { id: "mine".into(), evidence_echo: w.now, ..limit(service("shop", 1)) };
     let sre = Principal::Agent(AgentKind::Sre);
-    let first = w.say(&sre, Command::Propose { proposal: Box::new(proposal.clone()) });
-    let again = w.say(&sre, Command::Propose { proposal: Box::new(proposal) });
+    let first = w.send(&sre, Command::Propose { proposal: Box::new(proposal.clone()) });
+    let again = w.send(&sre, Command::Propose { proposal: Box::new(proposal) });
     assert_eq!(first, again, "another request id, the same wish");
     let key = SigningKey::from_bytes(&[7; 32]);
     let Answer::Decided { entry, decision: Decision::Permitted { permit } } = sign_answer(&w.state, &first, &key) else { panic!() };
@@ -84,10 +84,10 @@ fn a_retried_proposal_gets_its_entry_and_permit_again() {
 }
 
 #[test]
-fn a_stateful_set_is_not_taken_for_the_deployment_of_its_name() {
+fn distinguishes_stateful_set_from_deployment() {
     let mut w = World::new();
     let proposal = limit(ServiceId::of_workload(CLUSTER, "shop", "StatefulSet", "s1"));
-    let answer = w.say(&Principal::Agent(AgentKind::Sre), Command::Propose { proposal: Box::new(proposal) });
+    let answer = w.send(&Principal::Agent(AgentKind::Sre), Command::Propose { proposal: Box::new(proposal) });
     assert_eq!(rules(answer), [L::Malformed]);
     w.permitted(limit(service("shop", 1)));
 }
@@ -144,7 +144,7 @@ fn old_evidence_and_old_facts_deny() {
     assert_eq!(w.denied(limit(service("shop", 1))), [L::StaleFacts]);
     w.read();
     let old = Proposal { evidence_echo: w.now.plus_ms(-120_001), id: "old".into(), ..limit(service("shop", 1)) };
-    let reply = w.say(&Principal::Agent(AgentKind::Sre), Command::Propose { proposal: Box::new(old) });
+    let reply = w.send(&Principal::Agent(AgentKind::Sre), Command::Propose { proposal: Box::new(old) });
     let Reply::Decided { ruling: Ruling::Denied { violations }, .. } = reply else { panic!() };
     assert_eq!(violations[0].rule, L::StaleEvidence);
 }
@@ -168,7 +168,7 @@ fn too_many_open_acts_deny() {
 }
 
 #[test]
-fn nobody_speaks_for_another() {
+fn rejects_commands_from_wrong_principal() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     let agent = Principal::Agent(AgentKind::Sre);
@@ -192,13 +192,13 @@ fn nobody_speaks_for_another() {
     ];
     for (who, command) in cases {
         let before = w.state.revision();
-        assert_eq!(rules(w.say(&who, command.clone())), [L::NotAllowed], "{who}: {command:?}");
+        assert_eq!(rules(w.send(&who, command.clone())), [L::NotAllowed], "{who}: {command:?}");
         assert_eq!(w.state.revision(), before);
     }
 }
 
 #[test]
-fn the_coordinator_takes_the_graver_grade() {
+fn uses_the_more_severe_assessment() {
     let mut w = World::new();
     w.facts.services.get_mut(&service("shop", 1)).unwrap().tier = 1;
     w.read();
@@ -207,7 +207,7 @@ fn the_coordinator_takes_the_graver_grade() {
 }
 
 #[test]
-fn what_was_proven_without_effect_has_failed() {
+fn action_without_effect_fails() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);

@@ -27,7 +27,7 @@ fn by(w: &mut World, term: u64, at: Timestamp, who: &Principal, id: &str, comman
 }
 
 fn take(w: &mut World, ttl_ms: i64) -> FencingToken {
-    match w.say(&human(), Command::AcquireLease { scopes: vec![scope()], ttl_ms }) {
+    match w.send(&human(), Command::AcquireLease { scopes: vec![scope()], ttl_ms }) {
         Reply::Leased { tokens, .. } => tokens[&scope()],
         other => panic!("{other:?}"),
     }
@@ -46,7 +46,7 @@ fn a_deposed_leaders_tick_expires_nothing() {
 }
 
 #[test]
-fn what_a_deposed_leader_passed_on_may_be_sent_again() {
+fn command_from_deposed_leader_can_be_retried() {
     let mut w = led(5);
     let token = take(&mut w, 10_000);
     let now = w.now;
@@ -59,7 +59,7 @@ fn what_a_deposed_leader_passed_on_may_be_sent_again() {
 }
 
 #[test]
-fn a_leader_whose_clock_is_behind_makes_no_lease_longer() {
+fn slow_leader_clock_does_not_extend_leases() {
     let mut w = led(1);
     take(&mut w, 10_000);
     (w.term, w.skew_ms) = (2, -3_600_000);
@@ -71,11 +71,11 @@ fn a_leader_whose_clock_is_behind_makes_no_lease_longer() {
 }
 
 #[test]
-fn a_leader_whose_clock_is_ahead_shortens_a_lease_by_no_more_than_the_bound() {
+fn fast_leader_clock_shortens_leases_within_bound() {
     let mut w = led(1);
     take(&mut w, 10_000);
     let waits = Command::QueueLease { scopes: vec![scope()], ttl_ms: 5_000, priority: Default::default() };
-    assert!(matches!(w.say(&Principal::Human("next".into()), waits), Reply::Waiting { .. }));
+    assert!(matches!(w.send(&Principal::Human("next".into()), waits), Reply::Waiting { .. }));
     (w.term, w.skew_ms) = (2, 3_600_000);
     w.after_ms(0);
     assert_eq!(w.state.now(), w.now.plus_ms(3_600_000), "permits, evidence and facts age by the whole jump");

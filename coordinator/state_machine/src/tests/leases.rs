@@ -29,7 +29,7 @@ fn two_agents_on_one_namespace_take_turns() {
 }
 
 #[test]
-fn the_graver_goes_first_and_preempts_what_is_only_permitted() {
+fn higher_severity_preempts_permitted_action() {
     let mut w = World::new();
     let saver = w.permitted(resize(service("shop", 1)));
     let (other, _) = w.propose(resize(service("shop", 2)));
@@ -46,14 +46,14 @@ fn a_notice_ends_with_its_waiter() {
     let mut w = World::new();
     let saver = w.permitted(resize(service("shop", 1)));
     let (graver, _) = w.propose(limit(service("shop", 3)));
-    w.say(&human(), Command::Deny { entry: graver, why: "no".into() });
+    w.send(&human(), Command::Deny { entry: graver, why: "no".into() });
     w.after_ms(6_000);
     w.propose(limit(service("shop", 4)));
     assert_eq!(w.at(&saver), S::Permitted, "the next one gives notice anew");
 }
 
 #[test]
-fn what_is_claimed_is_not_preempted() {
+fn claimed_action_is_not_preempted() {
     let mut w = World::new();
     let saver = w.permitted(resize(service("shop", 1)));
     let (graver, _) = w.propose(limit(service("shop", 3)));
@@ -63,7 +63,7 @@ fn what_is_claimed_is_not_preempted() {
 }
 
 #[test]
-fn a_queue_does_not_last() {
+fn queued_entry_expires() {
     let mut w = World::new();
     let first = w.done(limit(service("shop", 1)));
     let (second, _) = w.propose(resize(service("shop", 2)));
@@ -74,7 +74,7 @@ fn a_queue_does_not_last() {
 }
 
 #[test]
-fn limits_are_looked_at_again_when_the_scope_comes_free() {
+fn rechecks_limits_when_scope_is_freed() {
     for (tier, protected, expected) in [(2, true, S::Denied), (1, false, S::AwaitingApproval)] {
         let mut w = World::new();
         let first = w.done(resize(service("shop", 1)));
@@ -93,18 +93,18 @@ fn other_automation_leases_scopes_too() {
     let mut w = World::new();
     let gateway = Principal::Human("pipeline".into());
     let scopes = vec![Scope::Namespace("east".into(), "pay".into()), Scope::Namespace("east".into(), "shop".into())];
-    let Reply::Leased { tokens, expires_at, .. } = w.say(&gateway, Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 30_000 }) else {
+    let Reply::Leased { tokens, expires_at, .. } = w.send(&gateway, Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 30_000 }) else {
         panic!()
     };
     assert_eq!((tokens.len(), expires_at), (2, w.now.plus_ms(30_000)));
     let (id, ruling) = w.propose(limit(service("shop", 1)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
-    assert_eq!(rules(w.say(&human(), Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 30_000 })), [L::TargetBusy]);
+    assert_eq!(rules(w.send(&human(), Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 30_000 })), [L::TargetBusy]);
     let (scope, token) = (scopes[1].clone(), tokens[&scopes[1]]);
     let wrong = Command::RenewLease { scope: scope.clone(), token: FencingToken(1), ttl_ms: 5_000 };
-    assert_eq!(rules(w.say(&gateway, wrong)), [L::NotAllowed]);
-    assert!(matches!(w.say(&gateway, Command::RenewLease { scope: scope.clone(), token, ttl_ms: 40_000 }), Reply::Leased { .. }));
-    assert_eq!(w.say(&gateway, Command::ReleaseLease { scope, token }), Reply::Done);
+    assert_eq!(rules(w.send(&gateway, wrong)), [L::NotAllowed]);
+    assert!(matches!(w.send(&gateway, Command::RenewLease { scope: scope.clone(), token, ttl_ms: 40_000 }), Reply::Leased { .. }));
+    assert_eq!(w.send(&gateway, Command::ReleaseLease { scope, token }), Reply::Done);
     assert_eq!(w.at(&id), S::Permitted, "granted in the same command");
     w.after_ms(40_001);
     assert!(w.leases().is_empty(), "leases of others end with time");
@@ -117,6 +117,6 @@ fn bad_lease_requests_are_refused() {
     for (scopes, ttl_ms) in
         [(vec![], 5_000), (vec![b.clone(), a.clone()], 5_000), (vec![a.clone(), a.clone()], 5_000), (vec![a], 999), (vec![b], 3_600_001)]
     {
-        assert_eq!(rules(w.say(&human(), Command::AcquireLease { scopes, ttl_ms })), [L::Malformed]);
+        assert_eq!(rules(w.send(&human(), Command::AcquireLease { scopes, ttl_ms })), [L::Malformed]);
     }
 }

@@ -8,7 +8,7 @@ use picket_core::limits::LimitRule as L;
 use picket_core::membership::MemberChange;
 use std::collections::BTreeMap;
 
-fn are(w: &mut World, ids: &[u64]) {
+fn set_members(w: &mut World, ids: &[u64]) {
     let nodes: BTreeMap<u64, String> = ids.iter().map(|id| (*id, format!("h:{id}"))).collect();
     w.state.set_members(nodes.clone());
     w.twin.set_members(nodes);
@@ -16,12 +16,12 @@ fn are(w: &mut World, ids: &[u64]) {
 
 fn world() -> World {
     let mut w = World::new();
-    are(&mut w, &[1, 2, 3]);
+    set_members(&mut w, &[1, 2, 3]);
     w
 }
 
 fn change(w: &mut World, change: MemberChange) -> Reply {
-    w.say(&human(), Command::ChangeMembers { change })
+    w.send(&human(), Command::ChangeMembers { change })
 }
 
 fn add(id: u64) -> MemberChange {
@@ -29,11 +29,11 @@ fn add(id: u64) -> MemberChange {
 }
 
 #[test]
-fn an_id_that_was_a_member_is_refused_for_good() {
+fn never_reuses_member_id() {
     let mut w = world();
     assert_eq!(change(&mut w, add(4)), Reply::Done);
-    are(&mut w, &[1, 2, 3, 4]);
-    are(&mut w, &[1, 2, 3]);
+    set_members(&mut w, &[1, 2, 3, 4]);
+    set_members(&mut w, &[1, 2, 3]);
     assert_eq!(w.state.removed_members(), [4]);
     assert_eq!(rules(change(&mut w, add(4))), [L::NotAllowed]);
     let elsewhere = MemberChange::Add { id: 4, address: "other:1".into() };
@@ -50,12 +50,12 @@ fn an_id_that_was_a_member_is_refused_for_good() {
 }
 
 #[test]
-fn what_holds_already_is_done_and_what_contradicts_it_is_refused() {
+fn accepts_repeated_changes_and_rejects_conflicts() {
     let mut w = world();
     for holds in [add(2), MemberChange::Remove { id: 2 }, MemberChange::Replace { old: 1, new: 2 }, MemberChange::Transfer { to: None }] {
         assert_eq!(change(&mut w, holds.clone()), Reply::Done, "{holds}");
     }
-    are(&mut w, &[1, 2]);
+    set_members(&mut w, &[1, 2]);
     assert_eq!(change(&mut w, MemberChange::Remove { id: 3 }), Reply::Done, "it is out already");
     for no in [
         MemberChange::Add { id: 2, address: "other:1".into() },
@@ -66,17 +66,17 @@ fn what_holds_already_is_done_and_what_contradicts_it_is_refused() {
     ] {
         assert_eq!(rules(change(&mut w, no.clone())), [L::NotAllowed], "{no}");
     }
-    are(&mut w, &[1]);
+    set_members(&mut w, &[1]);
     assert_eq!(rules(change(&mut w, MemberChange::Remove { id: 1 })), [L::NotAllowed], "the only one");
     let long = MemberChange::Add { id: 9, address: "h".repeat(300) };
     assert_eq!(rules(change(&mut w, long)), [L::Malformed]);
 }
 
 #[test]
-fn people_change_members_and_the_newest_changes_are_on_record() {
+fn records_recent_changes_by_operators() {
     let mut w = world();
     for who in [Principal::Agent(AgentKind::Sre), observer(), actuator(), Principal::Node(1), Principal::Dashboard] {
-        assert_eq!(rules(w.say(&who, Command::ChangeMembers { change: add(4) })), [L::NotAllowed], "{who}");
+        assert_eq!(rules(w.send(&who, Command::ChangeMembers { change: add(4) })), [L::NotAllowed], "{who}");
     }
     assert_eq!(w.state.member_changes(), []);
     for _ in 0..100 {
@@ -88,10 +88,10 @@ fn people_change_members_and_the_newest_changes_are_on_record() {
 }
 
 #[test]
-fn ids_are_bounded_by_name() {
+fn bounds_member_ids() {
     let mut w = world();
-    are(&mut w, &(1..=4096).collect::<Vec<_>>());
-    are(&mut w, &[1, 2, 3]);
+    set_members(&mut w, &(1..=4096).collect::<Vec<_>>());
+    set_members(&mut w, &[1, 2, 3]);
     let Reply::Refused { violations } = change(&mut w, add(5000)) else { panic!() };
     assert!(violations[0].rule == L::Capacity && violations[0].reason.starts_with("members:"), "{violations:?}");
 }

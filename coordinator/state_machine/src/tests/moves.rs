@@ -105,7 +105,7 @@ pub fn act() -> impl Strategy<Value = Act> {
 
 /// Lets 100 ms pass before each reading. Otherwise actions permitted in that moment would be
 /// compared with a reading that they did not use.
-pub fn with_moments(acts: Vec<Act>) -> Vec<Act> {
+pub fn with_pauses(acts: Vec<Act>) -> Vec<Act> {
     let steps = acts
         .into_iter()
         .flat_map(|act| if matches!(act, Act::Read { .. } | Act::Crowd { .. }) { vec![Act::Pass { ms: 100 }, act] } else { vec![act] });

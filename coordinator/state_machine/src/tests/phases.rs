@@ -23,7 +23,7 @@ fn judge(w: &mut World, episode: &str, correct: bool) {
         by: "whoever".into(),
         at: Timestamp(0),
     };
-    assert_eq!(w.say(&human(), Command::Adjudicate { adjudication }), Reply::Done);
+    assert_eq!(w.send(&human(), Command::Adjudicate { adjudication }), Reply::Done);
 }
 
 fn promote(w: &mut World, phase: Phase) -> Reply {
@@ -63,14 +63,14 @@ fn an_episode_counts_once_a_day() {
 }
 
 #[test]
-fn what_became_of_stated_probabilities_is_kept_with_the_evidence() {
+fn records_outcomes_of_stated_probabilities() {
     let mut w = World::new();
     judge(&mut w, "one", true);
     judge(&mut w, "one", true);
     judge(&mut w, "two", false);
     let judged = sre(&w).reliability.judged();
     assert_eq!((judged.len(), judged.iter().filter(|j| j.right).count()), (2, 1), "an episode counts once");
-    w.say(&human(), Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() });
+    w.send(&human(), Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() });
     assert!(sre(&w).reliability.judged().is_empty(), "another model's word is another matter");
 }
 
@@ -93,7 +93,7 @@ fn a_violation_demotes_to_observe_and_cancels() {
     let permitted = w.permitted(limit(service("shop", 1)));
     let observing = w.done(resize(service("pay", 1)));
     let told = Command::ReportViolation { invariant: Invariant::I3, agent: Some(AgentKind::Sre), detail: "seen".into() };
-    assert_eq!(w.say(&actuator(), told), Reply::Done);
+    assert_eq!(w.send(&actuator(), told), Reply::Done);
     assert_eq!((w.at(&permitted), w.at(&observing)), (S::Cancelled, S::Observing));
     let status = w.state.status();
     assert_eq!((status.violations[&Invariant::I3], status.phases[&AgentKind::FinOps].state.phase), (1, Phase::Autonomous));
@@ -130,7 +130,7 @@ fn due(w: &World) -> usize {
 }
 
 #[test]
-fn a_diagnosis_that_nobody_judges_in_a_week_counts_as_wrong() {
+fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
     let mut w = all_must_be_judged();
     assert_eq!(w.propose(limit(service("shop", 1))).1, Ruling::Shadowed);
     w.propose(limit(service("shop", 2)));
@@ -147,7 +147,7 @@ fn a_diagnosis_that_nobody_judges_in_a_week_counts_as_wrong() {
         by: String::new(),
         at: Timestamp(0),
     };
-    assert_eq!(w.say(&human(), Command::Adjudicate { adjudication }), Reply::Done);
+    assert_eq!(w.send(&human(), Command::Adjudicate { adjudication }), Reply::Done);
     assert_eq!((due(&w), sre(&w).episodes, sre(&w).correct), (1, 1, 1));
     w.after_ms(7 * 24 * 3_600_000 - 200);
     assert_eq!(sre(&w).episodes, 1);
@@ -157,11 +157,11 @@ fn a_diagnosis_that_nobody_judges_in_a_week_counts_as_wrong() {
 }
 
 #[test]
-fn the_sample_is_forgotten_with_the_evidence_and_the_same_incident_is_asked_about_once() {
+fn sample_deduplicates_and_resets_with_evidence() {
     let mut w = all_must_be_judged();
     w.propose(limit(service("shop", 1)));
     w.propose(limit(service("shop", 1)));
     assert_eq!(due(&w), 1);
-    w.say(&human(), Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() });
+    w.send(&human(), Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() });
     assert_eq!(due(&w), 0);
 }

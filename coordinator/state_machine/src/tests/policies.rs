@@ -27,7 +27,7 @@ fn policy(version: u64) -> Policy {
 }
 
 fn set(w: &mut World, policy: Policy) -> Reply {
-    w.say(&human(), Command::SetPolicy { policy: Box::new(policy) })
+    w.send(&human(), Command::SetPolicy { policy: Box::new(policy) })
 }
 
 fn cap(namespace: &str, at_most: Phase) -> PhaseCap {
@@ -47,7 +47,7 @@ fn with_rules(version: u64) -> Policy {
 }
 
 #[test]
-fn where_rules_are_in_force_nothing_goes_on_that_was_not_held_against_them() {
+fn denies_proposal_not_evaluated_against_rules() {
     let mut w = World::new();
     let sre = Principal::Agent(AgentKind::Sre);
     let wish = |w: &World, n: usize| Proposal { id: format!("w{n}").into(), evidence_echo: w.state.now(), ..limit(service("shop", n)) };
@@ -57,14 +57,14 @@ fn where_rules_are_in_force_nothing_goes_on_that_was_not_held_against_them() {
         Reply::Decided { ruling: Ruling::Denied { violations }, .. } => violations.into_iter().map(|v| v.rule).collect(),
         other => panic!("{other:?}"),
     };
-    let rules: Vec<L> = denied(w.say(&sre, Command::Propose { proposal: Box::new(one) }));
+    let rules: Vec<L> = denied(w.send(&sre, Command::Propose { proposal: Box::new(one) }));
     assert_eq!(rules, [L::UserPolicy], "nobody asked them");
     let said = ruled(&w, &two, false, 1);
-    assert_eq!(denied(w.say(&sre, said)), [L::UserPolicy]);
+    assert_eq!(denied(w.send(&sre, said)), [L::UserPolicy]);
     let said = ruled(&w, &three, true, 0);
-    assert_eq!(denied(w.say(&sre, said)), [L::StaleEvidence], "they were asked in an earlier policy");
+    assert_eq!(denied(w.send(&sre, said)), [L::StaleEvidence], "they were asked in an earlier policy");
     let said = ruled(&w, &four, true, 1);
-    let Reply::Decided { entry, ruling: Ruling::Permitted } = w.say(&sre, said) else { panic!() };
+    let Reply::Decided { entry, ruling: Ruling::Permitted } = w.send(&sre, said) else { panic!() };
     let asked = w.entry(&entry).asked.unwrap();
     assert_eq!((asked.service, asked.tier, asked.cost_pods > 0), (four.action.service, 2, true));
     let (_, other) = w.propose(resize(service("pay", 1)));
@@ -72,7 +72,7 @@ fn where_rules_are_in_force_nothing_goes_on_that_was_not_held_against_them() {
 }
 
 #[test]
-fn what_was_admitted_under_other_rules_is_cancelled() {
+fn rule_change_cancels_pending_entries() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     let kept = w.permitted(resize(service("pay", 1)));
@@ -83,7 +83,7 @@ fn what_was_admitted_under_other_rules_is_cancelled() {
 }
 
 #[test]
-fn a_claim_is_held_against_the_policy_of_its_moment() {
+fn claim_uses_current_policy() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     assert_eq!(set(&mut w, Policy { limits: LimitRules { min_confidence: 0.99, ..LimitRules::default() }, ..policy(1) }), Reply::Done);
@@ -94,7 +94,7 @@ fn a_claim_is_held_against_the_policy_of_its_moment() {
 }
 
 #[test]
-fn two_people_do_not_overwrite_each_other_and_nonsense_is_refused() {
+fn rejects_concurrent_and_invalid_policy_updates() {
     let mut w = World::new();
     assert_eq!(set(&mut w, policy(1)), Reply::Done);
     assert_eq!(rules(set(&mut w, policy(1))), [L::NotAllowed]);
@@ -102,12 +102,12 @@ fn two_people_do_not_overwrite_each_other_and_nonsense_is_refused() {
     assert_eq!(rules(set(&mut w, Policy { limits: half, ..policy(2) })), [L::Malformed]);
     assert_eq!(rules(set(&mut w, Policy { caps: vec![cap("x", Phase::Assist); 65], ..policy(2) })), [L::Malformed]);
     let agent = Principal::Agent(AgentKind::Sre);
-    assert_eq!(rules(w.say(&agent, Command::SetPolicy { policy: Box::new(policy(2)) })), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&agent, Command::SetPolicy { policy: Box::new(policy(2)) })), [L::NotAllowed]);
     assert_eq!(w.state.status().policy_version, 1);
 }
 
 #[test]
-fn a_cap_lowers_a_phase_where_it_speaks_and_cancels_what_it_bars() {
+fn cap_lowers_phase_and_cancels_barred_entries() {
     let mut w = World::new();
     let barred = w.permitted(limit(service("pay", 1)));
     let free = w.permitted(limit(service("shop", 1)));
@@ -136,12 +136,12 @@ fn evidence_restarts_with_another_model() {
         by: String::new(),
         at: Timestamp(0),
     };
-    w.say(&human(), Command::Adjudicate { adjudication });
+    w.send(&human(), Command::Adjudicate { adjudication });
     let sre = |w: &World| w.state.status().phases[&AgentKind::Sre].state.clone();
     assert_eq!((sre(&w).episodes, sre(&w).phase), (1, Phase::Autonomous));
     let restart = Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() };
-    assert_eq!(rules(w.say(&Principal::Agent(AgentKind::FinOps), restart.clone())), [L::NotAllowed]);
-    assert_eq!(w.say(&Principal::Agent(AgentKind::Sre), restart), Reply::Done);
+    assert_eq!(rules(w.send(&Principal::Agent(AgentKind::FinOps), restart.clone())), [L::NotAllowed]);
+    assert_eq!(w.send(&Principal::Agent(AgentKind::Sre), restart), Reply::Done);
     assert_eq!((sre(&w).episodes, sre(&w).phase, sre(&w).first_at), (0, Phase::Observe, None));
     assert!(sre(&w).because.contains("another model"));
 }

@@ -25,11 +25,11 @@ fn m7_consent_from_before_a_stop_is_void() {
     let mut w = World::with(settings(), Phase::Assist);
     let (id, _) = w.propose(limit(service("shop", 1)));
     let digest = w.entry(&id).digest;
-    w.say(&human(), Command::Approve { entry: id.clone(), digest: digest.clone(), stop_epoch: 0 });
-    w.say(&human(), Command::Stop { keep_undos: false });
+    w.send(&human(), Command::Approve { entry: id.clone(), digest: digest.clone(), stop_epoch: 0 });
+    w.send(&human(), Command::Stop { keep_undos: false });
     w.resume();
     let (evidence_echo, sre) = (w.now, Principal::Agent(AgentKind::Sre));
-    assert_eq!(rules(w.say(&sre, Command::Refresh { entry: id.clone(), digest, evidence_echo })), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&sre, Command::Refresh { entry: id.clone(), digest, evidence_echo })), [L::NotAllowed]);
     assert_eq!(w.at(&id), S::Cancelled);
 }
 
@@ -37,7 +37,7 @@ fn m7_consent_from_before_a_stop_is_void() {
 fn m8_a_permit_from_before_a_stop_is_void_after_its_release() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
-    w.say(&human(), Command::Stop { keep_undos: false });
+    w.send(&human(), Command::Stop { keep_undos: false });
     w.resume();
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
     assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed]));
@@ -54,11 +54,11 @@ fn m8_the_claim_does_not_rely_on_stop_having_cancelled_the_permit() {
 }
 
 #[test]
-fn m9_facts_are_ordered_by_epoch_and_number_and_their_age_is_their_echo_s() {
+fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_by_echo() {
     let mut w = World::new();
     let post = |w: &mut World, epoch, seq, echo| {
         let facts = ClusterFacts { observer_epoch: epoch, seq, echo, ..facts() };
-        w.say(&observer(), Command::PostFacts { facts: Box::new(facts) })
+        w.send(&observer(), Command::PostFacts { facts: Box::new(facts) })
     };
     let (epoch, now) = (w.observer, w.now);
     assert_eq!(post(&mut w, epoch, 9, now), Reply::Done);
@@ -72,7 +72,7 @@ fn m9_facts_are_ordered_by_epoch_and_number_and_their_age_is_their_echo_s() {
 }
 
 #[test]
-fn m9_changes_are_taken_on_top_of_the_last_reading_alone() {
+fn m9_changes_apply_only_to_last_reading() {
     let mut w = World::new();
     w.read();
     let before = w.facts.clone();
@@ -81,7 +81,7 @@ fn m9_changes_are_taken_on_top_of_the_last_reading_alone() {
     after.services.values_mut().for_each(|known| known.ready = 1);
     let (changes, _) = after.changes_since(&before);
     let post = |w: &mut World, since| {
-        w.say(&observer(), Command::PostChanges { facts: Box::new(changes.clone()), since, gone: BTreeSet::from([gone.clone()]) })
+        w.send(&observer(), Command::PostChanges { facts: Box::new(changes.clone()), since, gone: BTreeSet::from([gone.clone()]) })
     };
     assert_eq!(rules(post(&mut w, before.seq - 1)), [L::StaleFacts]);
     assert_eq!(post(&mut w, before.seq), Reply::Done);
@@ -145,7 +145,7 @@ fn m13_an_old_epoch_is_only_audited() {
     let deposed = w.observer;
     w.observer = w.register(&observer());
     let late = Command::Grade { entry: id.clone(), observer_epoch: deposed, outcome: regressed() };
-    assert_eq!(rules(w.say(&observer(), late)), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&observer(), late)), [L::NotAllowed]);
     assert_eq!(w.at(&id), S::Observing);
     w.grade(&id, recovered());
     w.read();
@@ -156,7 +156,7 @@ fn m13_an_old_epoch_is_only_audited() {
 }
 
 #[test]
-fn m14_an_undo_inherits_the_reservation_and_its_other_ends_are_undo_failed() {
+fn m14_undo_inherits_reservation_and_reports_failure_to_parent() {
     let mut w = World::new();
     // Three more services of the same cost use up the budget, so an undo that needed a new
     // reservation would fail.

@@ -1,8 +1,8 @@
 //! Random sequences of commands from every kind of client. None may cause a panic, violate an
 //! invariant or break a promise, and all nodes must reach the same state.
 
-use super::acts::Watched;
-use super::moves::{Act, act, with_moments};
+use super::acts::CheckedWorld;
+use super::moves::{Act, act, with_pauses};
 use super::world::*;
 use crate::{Reply, State, apply};
 use picket_core::coordination::{Attributed, Command, LeasePriority, Request};
@@ -16,9 +16,9 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: std::env::var("HUNT").map_or(192, |n| n.parse().unwrap()), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_breaks(acts in prop::collection::vec(act(), 1..120), held in any::<bool>()) {
-        let mut watched = Watched::new(World::with(crate::Settings { lease_through_observing: held, ..settings() }, Phase::Autonomous));
-        for act in &with_moments(acts) {
+    fn random_commands_preserve_invariants(acts in prop::collection::vec(act(), 1..120), held in any::<bool>()) {
+        let mut watched = CheckedWorld::new(World::with(crate::Settings { lease_through_observing: held, ..settings() }, Phase::Autonomous));
+        for act in &with_pauses(acts) {
             watched.step(act);
         }
         watched.step(&Act::Snapshot);
@@ -70,8 +70,8 @@ fn random_sequences_reach_every_state() {
     let (mut queued, mut restored, mut deposed) = (0, 0, 0);
     for _ in 0..600 {
         let acts = prop::collection::vec(act(), 120).new_tree(&mut runner).unwrap().current();
-        let mut watched = Watched::new(World::new());
-        for act in &with_moments(acts) {
+        let mut watched = CheckedWorld::new(World::new());
+        for act in &with_pauses(acts) {
             watched.step(act);
             queued += usize::from(watched.w.state.status().leases.iter().any(|l| l.waiting.iter().any(|w| w.starts_with("human:"))));
             restored += usize::from(watched.w.state.status().restore.is_some());

@@ -35,12 +35,12 @@ fn register(w: &mut World) {
 
 fn fence(w: &mut World) -> Reply {
     let (actuator_epoch, stop_epoch) = (w.actuator, w.state.status().stop.epoch);
-    w.say(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch })
+    w.send(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch })
 }
 
 fn upload(w: &mut World, acts: Vec<JournaledAct>) -> Reply {
     let actuator_epoch = w.actuator;
-    w.say(&actuator(), Command::UploadJournal { actuator_epoch, acts, last: true })
+    w.send(&actuator(), Command::UploadJournal { actuator_epoch, acts, last: true })
 }
 
 fn promote(w: &mut World) {
@@ -57,7 +57,7 @@ fn renamed(act: &JournaledAct, entry: &str) -> JournaledAct {
 }
 
 #[test]
-fn every_number_is_above_those_of_the_lost_life() {
+fn restore_raises_all_counters() {
     let mut lost = World::new();
     let id = lost.permitted(limit(service("shop", 1)));
     let permit = lost.state.permitted(&id).unwrap().body().clone();
@@ -80,22 +80,22 @@ fn phases_consents_and_waiters_are_not_restored() {
     let (asked, _) = lost.propose(limit(service("shop", 1)));
     let approve = Command::Approve { entry: asked.clone(), digest: lost.entry(&asked).digest, stop_epoch: 0 };
     let request = Request { request_id: "yes".into(), command: approve };
-    assert_eq!(lost.say_as(&human(), request.clone()).answer, Reply::Done);
+    assert_eq!(lost.send_as(&human(), request.clone()).answer, Reply::Done);
     let scopes = vec![Scope::Cluster("x".into())];
-    let taken = lost.say(&Principal::Human("a".into()), Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 60_000 });
+    let taken = lost.send(&Principal::Human("a".into()), Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 60_000 });
     let Reply::Leased { tokens: promised, .. } = taken else { panic!() };
-    lost.say(&Principal::Human("b".into()), Command::QueueLease { scopes: scopes.clone(), ttl_ms: 60_000, priority: Default::default() });
+    lost.send(&Principal::Human("b".into()), Command::QueueLease { scopes: scopes.clone(), ttl_ms: 60_000, priority: Default::default() });
     let mut w = restored(&lost);
     assert_eq!(w.at(&asked), S::Cancelled);
     assert!(w.state.status().phases.values().all(|p| p.state.phase == Phase::Observe));
-    assert_eq!(rules(w.say_as(&human(), request).answer), [L::NotAllowed], "the old answer is not given again");
+    assert_eq!(rules(w.send_as(&human(), request).answer), [L::NotAllowed], "the old answer is not given again");
     let lease = w.state.lease(&scopes[0]).unwrap();
     assert_eq!((lease.holder.as_str(), lease.waiting.len()), ("human:a", 0), "what was promised runs out in its time");
     assert!(lease.token >= FencingToken::new(1, 0));
     let renew = Command::RenewLease { scope: scopes[0].clone(), token: promised[&scopes[0]], ttl_ms: 60_000 };
-    assert_eq!(rules(w.say(&Principal::Human("a".into()), renew)), [L::NotAllowed], "but it is not prolonged");
+    assert_eq!(rules(w.send(&Principal::Human("a".into()), renew)), [L::NotAllowed], "but it is not prolonged");
     let more = Command::AcquireLease { scopes: vec![Scope::Cluster("y".into())], ttl_ms: 60_000 };
-    assert_eq!(rules(w.say(&human(), more)), [L::Restoring]);
+    assert_eq!(rules(w.send(&human(), more)), [L::Restoring]);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_release_waits_for_fences_journals_and_time() {
 }
 
 #[test]
-fn each_condition_is_asked_for_by_itself() {
+fn release_checks_each_condition() {
     for (fenced, journal, passed) in [(false, true, true), (true, false, true), (true, true, false)] {
         let mut w = restored(&World::new());
         register(&mut w);
@@ -146,7 +146,7 @@ fn nothing_is_undone_before_the_release_even_when_stop_keeps_undos() {
     let id = lost.done(limit(service("shop", 1)));
     let mut w = restored(&lost);
     register(&mut w);
-    assert_eq!(w.say(&human(), Command::Stop { keep_undos: true }), Reply::Done);
+    assert_eq!(w.send(&human(), Command::Stop { keep_undos: true }), Reply::Done);
     w.read();
     assert_eq!(rules(w.undo(&id)), [L::Restoring]);
     w.grade(&id, regressed());
@@ -154,7 +154,7 @@ fn nothing_is_undone_before_the_release_even_when_stop_keeps_undos() {
 }
 
 #[test]
-fn the_journal_says_how_open_claims_went_and_names_what_the_backup_does_not_know() {
+fn journal_resolves_open_claims_and_lists_unknown_ones() {
     let mut lost = World::new();
     let (named, unnamed) = (lost.permitted(limit(service("shop", 1))), lost.permitted(resize(service("pay", 1))));
     lost.claim(&named);
@@ -176,7 +176,7 @@ fn the_journal_says_how_open_claims_went_and_names_what_the_backup_does_not_know
 }
 
 #[test]
-fn a_claim_that_is_still_being_proven_has_its_time() {
+fn unproven_claim_gets_new_deadline() {
     let mut lost = World::new();
     let id = lost.permitted(limit(service("shop", 1)));
     lost.claim(&id);
@@ -198,21 +198,21 @@ fn a_person_waives_a_lost_journal_and_retires_a_lost_cluster() {
     let mut w = restored(&lost);
     register(&mut w);
     fence(&mut w);
-    let waive = |w: &mut World, cluster: &str| w.say(&human(), Command::WaiveJournal { cluster: cluster.into(), why: "disk lost".into() });
+    let waive = |w: &mut World, cluster: &str| w.send(&human(), Command::WaiveJournal { cluster: cluster.into(), why: "disk lost".into() });
     assert_eq!(waive(&mut w, CLUSTER), Reply::Done);
     assert_eq!(rules(waive(&mut w, CLUSTER)), [L::NotAllowed], "once");
     assert_eq!(rules(waive(&mut w, "north")), [L::NotAllowed]);
     assert_eq!((w.at(&id), w.entry(&id).paging), (S::Indeterminate, true));
     w.after_ms(6 * 60_000);
     assert_eq!(rules(w.resume()), [L::Restoring], "west says nothing");
-    let retire = |w: &mut World, cluster: &str| w.say(&human(), Command::RetireCluster { cluster: cluster.into(), why: "gone".into() });
+    let retire = |w: &mut World, cluster: &str| w.send(&human(), Command::RetireCluster { cluster: cluster.into(), why: "gone".into() });
     assert_eq!(rules(retire(&mut w, CLUSTER)), [L::TargetBusy]);
     assert_eq!(retire(&mut w, "west"), Reply::Done);
     assert_eq!(w.resume(), Reply::Done);
 }
 
 #[test]
-fn a_cluster_that_the_backup_did_not_know_is_fenced_before_it_takes_part() {
+fn cluster_missing_from_backup_must_be_fenced() {
     let mut w = restored(&World::new());
     register(&mut w);
     fence(&mut w);
@@ -230,7 +230,7 @@ fn a_cluster_that_the_backup_did_not_know_is_fenced_before_it_takes_part() {
 }
 
 #[test]
-fn a_restore_takes_a_person_and_a_higher_epoch() {
+fn restore_needs_human_and_higher_epoch() {
     let w = World::new();
     assert!(matches!(w.state.clone().restore(&order(&w, 0)), Err(RestoreError::Epoch { wanted: 0, backup: 0 })));
     assert!(matches!(w.state.clone().restore(&order(&w, 10_000)), Err(RestoreError::Epoch { .. })));
@@ -249,21 +249,21 @@ fn a_restore_takes_a_person_and_a_higher_epoch() {
 }
 
 #[test]
-fn only_the_current_actuator_uploads_and_only_while_it_is_asked() {
+fn upload_needs_current_actuator_and_pending_restore() {
     let mut w = World::new();
     assert_eq!(rules(upload(&mut w, vec![])), [L::NotAllowed]);
     let mut w = restored(&w);
     let old = w.actuator;
     register(&mut w);
     let stale = Command::UploadJournal { actuator_epoch: old, acts: vec![], last: true };
-    assert_eq!(rules(w.say(&actuator(), stale)), [L::NotAllowed]);
-    assert_eq!(rules(w.say(&observer(), Command::UploadJournal { actuator_epoch: 0, acts: vec![], last: true })), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&actuator(), stale)), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&observer(), Command::UploadJournal { actuator_epoch: 0, acts: vec![], last: true })), [L::NotAllowed]);
 }
 
 /// An action was claimed, applied and reported after the backup, so the restored ledger knows it as
 /// permitted at most.
 #[test]
-fn an_act_that_the_ledger_does_not_know_as_claimed_is_indeterminate_and_pages() {
+fn unknown_claim_is_indeterminate_and_pages() {
     let mut lost = World::new();
     let known = lost.permitted(limit(service("shop", 1)));
     let backup = lost.state.clone();
@@ -297,7 +297,7 @@ fn an_act_that_the_ledger_does_not_know_as_claimed_is_indeterminate_and_pages() 
 }
 
 #[test]
-fn what_a_journal_proves_absent_asks_for_nobody() {
+fn journaled_claim_without_effect_does_not_page() {
     let mut lost = World::new();
     let id = lost.permitted(limit(service("shop", 1)));
     let backup = lost.state.clone();
@@ -311,7 +311,7 @@ fn what_a_journal_proves_absent_asks_for_nobody() {
 }
 
 #[test]
-fn a_journal_speaks_of_its_own_cluster_and_of_the_act_that_was_claimed() {
+fn rejects_journal_with_wrong_cluster_or_digest() {
     let mut lost = World::new();
     let id = lost.permitted(limit(service("shop", 1)));
     lost.claim(&id);
@@ -330,11 +330,11 @@ fn a_journal_speaks_of_its_own_cluster_and_of_the_act_that_was_claimed() {
 }
 
 #[test]
-fn a_backup_is_on_record_as_far_as_the_ledger_goes() {
+fn backup_revision_cannot_exceed_ledger() {
     let mut w = World::new();
     w.permitted(limit(service("shop", 1)));
     let revision = w.state.revision();
-    let taken = |w: &mut World, who: &Principal, revision| w.say(who, Command::BackupTaken { revision });
+    let taken = |w: &mut World, who: &Principal, revision| w.send(who, Command::BackupTaken { revision });
     assert_eq!(rules(taken(&mut w, &actuator(), revision)), [L::NotAllowed], "it takes a person");
     assert_eq!(rules(taken(&mut w, &human(), revision + 1)), [L::Malformed]);
     assert_eq!(taken(&mut w, &human(), revision), Reply::Done);
@@ -343,7 +343,7 @@ fn a_backup_is_on_record_as_far_as_the_ledger_goes() {
 }
 
 #[test]
-fn the_release_waits_until_nothing_of_the_lost_life_is_on_its_way() {
+fn release_waits_for_writes_in_flight() {
     let mut lost = World::new();
     let known = lost.permitted(limit(service("shop", 1)));
     lost.claim(&known);

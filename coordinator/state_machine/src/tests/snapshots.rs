@@ -1,7 +1,7 @@
 //! A snapshot is complete: no answer depends on data that is kept elsewhere.
 
-use super::acts::Watched;
-use super::moves::{Act, act, with_moments};
+use super::acts::CheckedWorld;
+use super::moves::{Act, act, with_pauses};
 use super::world::*;
 use crate::State;
 use picket_core::phase::Phase;
@@ -12,14 +12,14 @@ proptest! {
 
     /// A state stays equal when it is written as JSON and read again. A replica that was loaded
     /// from the snapshot then answers all later commands, including retries, like one that kept
-    /// running. `Watched` sends every command to both.
+    /// running. `CheckedWorld` sends every command to both.
     #[test]
-    fn a_replica_from_a_snapshot_answers_like_one_that_went_on(
+    fn replica_from_snapshot_gives_same_answers(
         before in prop::collection::vec(act(), 1..60),
         after in prop::collection::vec(act(), 1..60),
     ) {
-        let mut watched = Watched::new(World::with(settings(), Phase::Autonomous));
-        for act in &with_moments(before) {
+        let mut watched = CheckedWorld::new(World::with(settings(), Phase::Autonomous));
+        for act in &with_pauses(before) {
             watched.step(act);
         }
         let json = serde_json::to_string(&watched.w.state).unwrap();
@@ -27,7 +27,7 @@ proptest! {
         prop_assert_eq!(&read, &watched.w.state);
         prop_assert_eq!(serde_json::to_string(&read).unwrap(), json);
         watched.w.twin = read;
-        for act in with_moments(after) {
+        for act in with_pauses(after) {
             watched.step(&act);
             watched.step(&Act::Retry { back: 0 });
         }

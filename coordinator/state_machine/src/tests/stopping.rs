@@ -7,7 +7,7 @@ use picket_core::limits::LimitRule as L;
 use picket_core::phase::Phase;
 
 #[test]
-fn stop_cancels_what_has_not_begun_and_lets_claims_end() {
+fn stop_cancels_unclaimed_entries_only() {
     let mut w = World::new();
     let claimed = w.permitted(limit(service("shop", 1)));
     w.claim(&claimed);
@@ -49,7 +49,7 @@ fn a_regression_under_stop_waits_for_a_person() {
 }
 
 #[test]
-fn undos_go_on_when_whoever_stops_says_so() {
+fn keep_undos_lets_undos_continue() {
     for keep in [true, false] {
         let mut w = World::new();
         let id = w.done(limit(service("shop", 1)));
@@ -67,7 +67,7 @@ fn undos_go_on_when_whoever_stops_says_so() {
 }
 
 fn raised(w: &mut World, actuator_epoch: u64, stop_epoch: u64) -> Reply {
-    w.say(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch })
+    w.send(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch })
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
     raised(&mut w, epoch, 1);
     let shown = w.state.status().stop;
     assert_eq!((shown.fences_confirmed, shown.fences_missing), (vec![CLUSTER.into()], vec!["west".into()]));
-    w.say(&human(), Command::RetireCluster { cluster: "west".into(), why: "gone".into() });
+    w.send(&human(), Command::RetireCluster { cluster: "west".into(), why: "gone".into() });
     assert!(w.state.status().stop.stopping, "a claim is open");
     w.report(&id, applied());
     assert!(!w.state.status().stop.stopping);
@@ -107,7 +107,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
 }
 
 #[test]
-fn an_undo_that_lives_on_has_a_token_that_the_fence_lets_through() {
+fn reissued_undo_has_token_above_fence() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, regressed());
@@ -121,13 +121,13 @@ fn an_undo_that_lives_on_has_a_token_that_the_fence_lets_through() {
 /// Every consent names the stop epoch that the person was shown. One that was sent before a STOP
 /// has no effect after it.
 #[test]
-fn what_was_sent_before_a_stop_does_nothing_after_it() {
+fn rejects_consent_from_before_stop() {
     let mut w = World::new();
     let observing = w.done(limit(service("shop", 1)));
     w.stop(false);
     let release = Command::Resume { stop_epoch: 1 };
     w.stop(false);
-    assert_eq!(rules(w.say(&human(), release)), [L::Stopped], "of a STOP that its sender never saw");
+    assert_eq!(rules(w.send(&human(), release)), [L::Stopped], "of a STOP that its sender never saw");
     assert!(w.state.status().stop.set);
     assert_eq!(w.resume(), Reply::Done);
     let late = [
@@ -136,12 +136,12 @@ fn what_was_sent_before_a_stop_does_nothing_after_it() {
         Command::Resume { stop_epoch: 3 },
     ];
     for command in late {
-        assert_eq!(rules(w.say(&human(), command)), [L::Stopped]);
+        assert_eq!(rules(w.send(&human(), command)), [L::Stopped]);
     }
     assert_eq!(w.undo(&observing), Reply::Done);
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
     let lower = Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Observe, stop_epoch: 0, why: String::new() };
-    assert_eq!(w.say(&human(), lower), Reply::Done, "what only holds back needs no stop epoch");
+    assert_eq!(w.send(&human(), lower), Reply::Done, "what only holds back needs no stop epoch");
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn a_late_resolve_by_undo_is_refused_too() {
 }
 
 #[test]
-fn a_second_stop_withholds_undos_and_never_gives_leave_for_them() {
+fn second_stop_can_forbid_but_not_allow_undos() {
     for (first, second, kept) in [(false, true, false), (true, false, false), (true, true, true)] {
         let mut w = World::new();
         let id = w.done(limit(service("shop", 1)));

@@ -20,7 +20,7 @@ fn undone() -> (World, EntryId, EntryId) {
 }
 
 #[test]
-fn a_regression_is_taken_back() {
+fn undoes_regression() {
     let (mut w, id, child) = undone();
     let made = w.entry(&child);
     assert_eq!((made.state, made.parent.as_ref(), made.cost_pods), (S::Permitted, Some(&id), 1));
@@ -51,25 +51,25 @@ fn an_undo_that_fails_pages_and_keeps_the_scope() {
 }
 
 #[test]
-fn an_undo_that_cannot_be_known_is_resolved_before_its_parent_is_tried_again() {
+fn indeterminate_undo_must_be_resolved_before_retry() {
     let (mut w, id, child) = undone();
     w.claim(&child);
     w.report(&child, cannot_tell(true));
     assert_eq!((w.at(&id), w.at(&child)), (S::UndoFailed, S::Indeterminate));
     assert_eq!(rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
-    w.say(&human(), Command::Resolve { entry: child, resolution: Resolution::Failed });
+    w.send(&human(), Command::Resolve { entry: child, resolution: Resolution::Failed });
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
 
 #[test]
-fn an_undo_nobody_claims_has_failed() {
+fn unclaimed_undo_fails() {
     let (mut w, id, child) = undone();
     w.after_ms(20_000);
     assert_eq!((w.at(&id), w.at(&child)), (S::UndoFailed, S::Expired));
 }
 
 #[test]
-fn what_cannot_be_taken_back_pages_a_person() {
+fn irreversible_regression_pages() {
     let mut w = World::new();
     let id = w.done(restart(service("shop", 1)));
     w.grade(&id, regressed());
@@ -79,7 +79,7 @@ fn what_cannot_be_taken_back_pages_a_person() {
 }
 
 #[test]
-fn a_person_takes_back_what_could_not_be_graded() {
+fn operator_can_undo_inconclusive_action() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, Outcome::Inconclusive { why: "no data".into() });
@@ -105,7 +105,7 @@ fn an_undo_is_not_undone() {
 }
 
 #[test]
-fn a_person_takes_back_what_was_settled() {
+fn operator_can_undo_settled_action() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, recovered());
@@ -139,7 +139,7 @@ fn a_late_undo_that_fails_can_be_repeated() {
 }
 
 #[test]
-fn harm_that_shows_after_a_good_grade_is_taken_back() {
+fn undoes_late_regression() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, recovered());
@@ -155,7 +155,7 @@ fn harm_that_shows_after_a_good_grade_is_taken_back() {
 }
 
 #[test]
-fn late_harm_of_what_cannot_be_undone_pages_until_a_person_has_seen_to_it() {
+fn late_irreversible_regression_pages_until_resolved() {
     let mut w = World::new();
     let id = w.done(restart(service("shop", 1)));
     w.grade(&id, recovered());
@@ -168,7 +168,7 @@ fn late_harm_of_what_cannot_be_undone_pages_until_a_person_has_seen_to_it() {
 }
 
 #[test]
-fn late_harm_pages_when_its_undo_ends_without_effect() {
+fn late_regression_pages_when_undo_fails() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, recovered());
@@ -189,13 +189,13 @@ fn late_harm_pages_when_its_undo_ends_without_effect() {
 }
 
 #[test]
-fn a_late_undo_that_waited_for_its_scope_reserves_only_pods_that_are_free_then() {
+fn queued_late_undo_rechecks_budget() {
     let mut w = World::new();
     let id = w.done(resize(service("shop", 1)));
     w.grade(&id, recovered());
     w.read();
     let shop = Scope::Namespace(CLUSTER.into(), "shop".into());
-    let held = w.say(&human(), Command::AcquireLease { scopes: vec![shop], ttl_ms: 20_000 });
+    let held = w.send(&human(), Command::AcquireLease { scopes: vec![shop], ttl_ms: 20_000 });
     assert!(matches!(held, Reply::Leased { .. }), "{held:?}");
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
@@ -209,7 +209,7 @@ fn a_late_undo_that_waited_for_its_scope_reserves_only_pods_that_are_free_then()
 }
 
 #[test]
-fn a_quarantine_is_lifted_even_where_no_pod_may_go() {
+fn lifting_quarantine_needs_no_budget() {
     let mut w = World::new();
     let id = w.done(quarantine(service("shop", 1)));
     w.grade(&id, recovered());

@@ -11,11 +11,11 @@ use picket_core::phase::Phase;
 const WHY: &str = "the HorizontalPodAutoscaler catalog sets its replicas";
 
 fn withdraw(w: &mut World, who: &Principal, entry: &EntryId, actuator_epoch: u64) -> Reply {
-    w.say(who, Command::Withdraw { entry: entry.clone(), actuator_epoch, why: WHY.into() })
+    w.send(who, Command::Withdraw { entry: entry.clone(), actuator_epoch, why: WHY.into() })
 }
 
 #[test]
-fn a_permit_that_the_cluster_would_not_honour_ends_with_the_reason() {
+fn actuator_withdraws_permit_with_reason() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     let epoch = w.actuator;
@@ -28,19 +28,19 @@ fn a_permit_that_the_cluster_would_not_honour_ends_with_the_reason() {
 }
 
 #[test]
-fn an_agent_says_that_an_approved_action_is_not_needed_any_more() {
+fn agent_withdraws_approved_action() {
     let mut w = World::with(settings(), Phase::Assist);
     let id = w.propose(limit(service("shop", 1))).0;
     let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
     assert_eq!(rules(withdraw(&mut w, &actuator(), &id, 0)), [L::NotAllowed], "it has no permit yet");
-    w.say(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch });
+    w.send(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch });
     assert_eq!(rules(withdraw(&mut w, &Principal::Agent(AgentKind::FinOps), &id, 0)), [L::NotAllowed]);
     assert_eq!(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0), Reply::Done);
     assert_eq!((w.at(&id), w.entry(&id).violations[0].rule), (S::Cancelled, L::NotNeeded));
 }
 
 #[test]
-fn what_is_claimed_is_not_withdrawn() {
+fn cannot_withdraw_claimed_action() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
@@ -51,7 +51,7 @@ fn what_is_claimed_is_not_withdrawn() {
 }
 
 #[test]
-fn an_undo_that_cannot_be_done_brings_its_parent_to_a_person_at_once() {
+fn withdrawn_undo_pages_immediately() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, regressed());
@@ -62,11 +62,11 @@ fn an_undo_that_cannot_be_done_brings_its_parent_to_a_person_at_once() {
 }
 
 #[test]
-fn a_time_that_ran_out_says_whose_it_was() {
+fn expiry_reason_names_missed_deadline() {
     let mut w = World::with(settings(), Phase::Assist);
     let id = w.propose(limit(service("shop", 1))).0;
     let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
-    w.say(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch });
+    w.send(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch });
     w.after_ms(30_000);
     assert_eq!(w.entry(&id).why_not_done().as_deref(), Some("its agent did not confirm in time that it is still needed"));
     w.read();

@@ -137,7 +137,7 @@ impl World {
         let (state, twin) = (State::new(settings.clone()), State::new(settings));
         let now = Timestamp(1_000_000);
         let mut world = Self { state, now, observer: 0, actuator: 0, facts: facts(), term: 0, skew_ms: 0, twin, said: 0, log: Vec::new() };
-        assert_eq!(world.say(&Principal::Node(1), Command::RaiseRules { level: RuleLevel::NEWEST.0 }), Reply::Done);
+        assert_eq!(world.send(&Principal::Node(1), Command::RaiseRules { level: RuleLevel::NEWEST.0 }), Reply::Done);
         world.observer = world.register(&observer());
         world.actuator = world.register(&actuator());
         for agent in AgentKind::ALL {
@@ -148,23 +148,23 @@ impl World {
     }
 
     pub fn register(&mut self, who: &Principal) -> u64 {
-        match self.say(who, Command::Register) {
+        match self.send(who, Command::Register) {
             Reply::Epoch { epoch } => epoch,
             other => panic!("{other:?}"),
         }
     }
 
-    pub fn say(&mut self, who: &Principal, command: Command) -> Reply {
-        self.say_whole(who, command).answer
+    pub fn send(&mut self, who: &Principal, command: Command) -> Reply {
+        self.send_for_response(who, command).answer
     }
 
-    pub fn say_whole(&mut self, who: &Principal, command: Command) -> Response {
+    pub fn send_for_response(&mut self, who: &Principal, command: Command) -> Response {
         self.said += 1;
         let request_id = format!("r{}", self.said).into();
-        self.say_as(who, Request { request_id, command })
+        self.send_as(who, Request { request_id, command })
     }
 
-    pub fn say_as(&mut self, who: &Principal, request: Request) -> Response {
+    pub fn send_as(&mut self, who: &Principal, request: Request) -> Response {
         let proposer = (self.term > 0).then_some(Proposer { node: 1, term: self.term });
         let said = Attributed { proposer, ..Attributed::new(who.clone(), request) };
         let (at, before) = (self.now.plus_ms(self.skew_ms), self.state.revision());
@@ -193,7 +193,7 @@ impl World {
 
     pub fn after_ms(&mut self, ms: i64) {
         self.now = self.now.plus_ms(ms);
-        self.say(&Principal::Node(1), Command::Tick);
+        self.send(&Principal::Node(1), Command::Tick);
     }
 
     /// Returns the stop epoch that a person's page shows now.
@@ -202,27 +202,27 @@ impl World {
     }
 
     pub fn stop(&mut self, keep_undos: bool) {
-        assert_eq!(self.say(&human(), Command::Stop { keep_undos }), Reply::Done);
+        assert_eq!(self.send(&human(), Command::Stop { keep_undos }), Reply::Done);
     }
 
     pub fn resume(&mut self) -> Reply {
         let stop_epoch = self.stop_epoch();
-        self.say(&human(), Command::Resume { stop_epoch })
+        self.send(&human(), Command::Resume { stop_epoch })
     }
 
     pub fn set_phase(&mut self, agent: AgentKind, phase: Phase) -> Reply {
         let stop_epoch = self.stop_epoch();
-        self.say(&human(), Command::SetPhase { agent, phase, stop_epoch, why: "test".into() })
+        self.send(&human(), Command::SetPhase { agent, phase, stop_epoch, why: "test".into() })
     }
 
     /// Undoes an action at a person's request.
     pub fn undo(&mut self, entry: &EntryId) -> Reply {
         let stop_epoch = self.stop_epoch();
-        self.say(&human(), Command::Undo { entry: entry.clone(), stop_epoch })
+        self.send(&human(), Command::Undo { entry: entry.clone(), stop_epoch })
     }
 
     pub fn resolve(&mut self, entry: &EntryId, resolution: Resolution) -> Reply {
-        self.say(&human(), Command::Resolve { entry: entry.clone(), resolution })
+        self.send(&human(), Command::Resolve { entry: entry.clone(), resolution })
     }
 
     /// Undoes an action whose result is unknown, at a person's request.
@@ -243,7 +243,7 @@ impl World {
         self.facts.observer_epoch = self.observer;
         self.facts.echo = self.state.now();
         let facts = Box::new(self.facts.clone());
-        assert_eq!(self.say(&observer(), Command::PostFacts { facts }), Reply::Done);
+        assert_eq!(self.send(&observer(), Command::PostFacts { facts }), Reply::Done);
     }
 
     /// Proposes with a new id and current evidence.
@@ -251,7 +251,7 @@ impl World {
         self.said += 1;
         let proposal = Proposal { id: format!("p{}", self.said).into(), evidence_echo: self.state.now(), ..proposal };
         let who = Principal::Agent(proposal.agent);
-        match self.say(&who, Command::Propose { proposal: Box::new(proposal) }) {
+        match self.send(&who, Command::Propose { proposal: Box::new(proposal) }) {
             Reply::Decided { entry, ruling } => (entry, ruling),
             other => panic!("{other:?}"),
         }
@@ -289,7 +289,7 @@ impl World {
     }
 
     pub fn try_claim(&mut self, claim: ClaimRequest) -> Result<ClaimBody, Vec<LimitRule>> {
-        match self.say(&actuator(), Command::Claim { claim }) {
+        match self.send(&actuator(), Command::Claim { claim }) {
             Reply::Claimed { claim } => Ok(claim),
             Reply::Refused { violations } => Err(violations.into_iter().map(|v| v.rule).collect()),
             other => panic!("{other:?}"),
@@ -302,12 +302,12 @@ impl World {
 
     pub fn report(&mut self, id: &EntryId, report: Report) -> Reply {
         let actuator_epoch = self.actuator;
-        self.say(&actuator(), Command::Report { entry: id.clone(), actuator_epoch, report })
+        self.send(&actuator(), Command::Report { entry: id.clone(), actuator_epoch, report })
     }
 
     pub fn grade(&mut self, id: &EntryId, outcome: Outcome) -> Reply {
         let observer_epoch = self.observer;
-        self.say(&observer(), Command::Grade { entry: id.clone(), observer_epoch, outcome })
+        self.send(&observer(), Command::Grade { entry: id.clone(), observer_epoch, outcome })
     }
 
     /// Returns a claim as the actuator's journal records it.

@@ -15,11 +15,11 @@ mod moves;
 #[allow(dead_code, reason = "the crate's own tests use more of it")]
 mod world;
 
-use acts::Watched;
+use acts::CheckedWorld;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use moves::{Act, act, with_moments};
+use moves::{Act, act, with_pauses};
 use picket_core::action::Digest;
 use picket_core::coordination::{Attributed, Command, Request};
 use picket_core::foreign::ForeignEvidence;
@@ -78,7 +78,7 @@ impl Group {
 }
 
 /// Sends the commands that the random moves do not contain.
-fn the_rest(world: &mut World) {
+fn send_remaining_commands(world: &mut World) {
     let proposal = limit(service("shop", 7));
     let question = rule_question(&world.state, &proposal);
     let answer = RuleAnswer { policy_version: 0, allowed: true, by: vec!["repairs".into()], errors: vec![] };
@@ -111,7 +111,7 @@ fn the_rest(world: &mut World) {
         (&human(), Command::ChangeMembers { change: MemberChange::Add { id: 9, address: "n9:7000".into() } }),
         (&human(), Command::RetireCluster { cluster: "west".into(), why: "gone".into() }),
     ] {
-        world.say(who, command);
+        world.send(who, command);
     }
 }
 
@@ -120,14 +120,14 @@ fn run(seed: u8) -> World {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
     let mut runner = TestRunner::new_with_rng(Config { failure_persistence: None, ..Config::default() }, rng);
     let acts = prop::collection::vec(act(), MOVES).new_tree(&mut runner).unwrap().current();
-    let mut watched = Watched::new(World::with(settings(), Phase::Autonomous));
-    for act in with_moments(acts) {
+    let mut watched = CheckedWorld::new(World::with(settings(), Phase::Autonomous));
+    for act in with_pauses(acts) {
         // A restore starts with a state that no log contains.
         if !matches!(act, Act::Restore | Act::Lost) {
             watched.step(&act);
         }
     }
-    the_rest(&mut watched.w);
+    send_remaining_commands(&mut watched.w);
     watched.w
 }
 

@@ -19,13 +19,13 @@ use std::collections::VecDeque;
 
 /// Maximum number of actions per hour that are kept for a cluster. No configured rate can be
 /// higher.
-pub(crate) const REMEMBERED_MAX: usize = 1024;
+pub(crate) const RECENT_ACTIONS_MAX: usize = 1024;
 
 /// History of a cluster within the last hour.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Recent {
+pub(crate) struct RecentActivity {
     /// Claimed actions, without undos.
-    acts: VecDeque<Acted>,
+    acts: VecDeque<RecentAction>,
     /// Times at which actions ended badly.
     failures: VecDeque<Timestamp>,
     /// Set while the breaker is open. It blocks all actions in the cluster until a person resets
@@ -36,24 +36,24 @@ pub(crate) struct Recent {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Acted {
+struct RecentAction {
     at: Timestamp,
     service: ServiceId,
     remediation: Remediation,
 }
 
-impl Recent {
-    fn forget(&mut self, before: Timestamp) {
-        while self.acts.front().is_some_and(|act| act.at <= before) || self.acts.len() > REMEMBERED_MAX {
+impl RecentActivity {
+    fn prune(&mut self, before: Timestamp) {
+        while self.acts.front().is_some_and(|act| act.at <= before) || self.acts.len() > RECENT_ACTIONS_MAX {
             self.acts.pop_front();
         }
-        while self.failures.front().is_some_and(|at| *at <= before) || self.failures.len() > REMEMBERED_MAX {
+        while self.failures.front().is_some_and(|at| *at <= before) || self.failures.len() > RECENT_ACTIONS_MAX {
             self.failures.pop_front();
         }
     }
 
     /// Records a reading. A long gap starts a new series.
-    pub(crate) fn note_reading(&mut self, now: Timestamp, gap_ms: Option<i64>, facts_ttl_ms: i64) {
+    pub(crate) fn record_reading(&mut self, now: Timestamp, gap_ms: Option<i64>, facts_ttl_ms: i64) {
         if self.watched_since.is_none() || gap_ms.is_none_or(|gap| gap > 3 * facts_ttl_ms) {
             self.watched_since = Some(now);
         }
@@ -61,7 +61,7 @@ impl Recent {
 }
 
 /// Returns the limits of this module that the action breaks. The caller exempts undos.
-pub(crate) fn broken(state: &State, entry: &Entry) -> Vec<Violation> {
+pub(crate) fn violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let (now, rules, action) = (state.now(), &state.settings.limits, entry.view.work.action());
     let looks = !(is_planted(Fault::FreezeOnlyAtProposal) && entry.view.state == EntryState::Permitted);
     let mut broken: Vec<Violation> = check_freezes(&state.settings.freezes, action, now).filter(|_| looks).into_iter().collect();
@@ -100,19 +100,19 @@ pub(crate) fn oscillates(state: &State, entry: &Entry) -> Option<Violation> {
 }
 
 /// Records a claimed action, unless it is an undo.
-pub(crate) fn note_claim(state: &mut State, id: &EntryId) {
+pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
     let (now, hour_ms) = (state.now(), state.settings.hour_ms);
     let Some(entry) = state.entries.get(id).filter(|entry| !entry.is_undo()) else { return };
     let action = entry.view.work.action();
     if let Some(book) = state.clusters.get_mut(entry.cluster()) {
-        book.recent.acts.push_back(Acted { at: now, service: action.service.clone(), remediation: action.remediation.clone() });
-        book.recent.forget(now.plus_ms(-hour_ms));
+        book.recent.acts.push_back(RecentAction { at: now, service: action.service.clone(), remediation: action.remediation.clone() });
+        book.recent.prune(now.plus_ms(-hour_ms));
     }
 }
 
 /// Records that a claimed action has changed to state `to`. Too many bad ends within an hour open
 /// the breaker, because they show that Picket's assumptions about the cluster are wrong.
-pub(crate) fn note_end(state: &mut State, cluster: &ClusterName, to: EntryState) {
+pub(crate) fn record_outcome(state: &mut State, cluster: &ClusterName, to: EntryState) {
     let is_bad = matches!(to, EntryState::Undoing | EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed);
     if !is_bad {
         return;
@@ -120,7 +120,7 @@ pub(crate) fn note_end(state: &mut State, cluster: &ClusterName, to: EntryState)
     let (now, hour_ms, most) = (state.now(), state.settings.hour_ms, state.settings.limits.breaker_failures as usize);
     let Some(book) = state.clusters.get_mut(cluster) else { return };
     book.recent.failures.push_back(now);
-    book.recent.forget(now.plus_ms(-hour_ms));
+    book.recent.prune(now.plus_ms(-hour_ms));
     let failures = book.recent.failures.len();
     if failures >= most && book.recent.breaker.is_none() {
         let why = format!("{failures} acts within the hour ended badly");

@@ -28,7 +28,7 @@ fn who(name: &str) -> Principal {
 /// request.
 fn ask(w: &mut World, name: &str, scopes: &[Scope], priority: P) -> Reply {
     let command = Command::QueueLease { scopes: scopes.to_vec(), ttl_ms: 30_000, priority };
-    w.say_as(&who(name), Request { request_id: name.into(), command }).answer
+    w.send_as(&who(name), Request { request_id: name.into(), command }).answer
 }
 
 fn waits(w: &mut World, name: &str, scopes: &[Scope], priority: P) -> u32 {
@@ -49,7 +49,7 @@ fn gets(w: &mut World, name: &str, scopes: &[Scope], priority: P) -> BTreeMap<Sc
 }
 
 fn release(w: &mut World, name: &str, scope: &Scope, token: FencingToken) {
-    assert_eq!(w.say(&who(name), Command::ReleaseLease { scope: scope.clone(), token }), Reply::Done);
+    assert_eq!(w.send(&who(name), Command::ReleaseLease { scope: scope.clone(), token }), Reply::Done);
 }
 
 fn at(w: &World, scope: &Scope) -> Option<LeaseView> {
@@ -84,7 +84,7 @@ fn first_come_first_served_within_a_priority() {
 }
 
 #[test]
-fn whoever_does_not_ask_again_loses_the_place() {
+fn waiter_expires_without_retry() {
     let mut w = World::new();
     let first = gets(&mut w, "a", &[repo(1)], P::Repair);
     waits(&mut w, "dead", &[repo(1)], P::Repair);
@@ -99,7 +99,7 @@ fn whoever_does_not_ask_again_loses_the_place() {
 }
 
 #[test]
-fn what_is_granted_to_a_dead_waiter_lasts_no_longer_than_its_place() {
+fn uncollected_lease_expires_with_queue_slot() {
     let mut w = World::new();
     let first = gets(&mut w, "a", &[repo(1)], P::Repair);
     waits(&mut w, "dead", &[repo(1)], P::Repair);
@@ -117,13 +117,13 @@ fn what_is_granted_to_a_dead_waiter_lasts_no_longer_than_its_place() {
 }
 
 #[test]
-fn nobody_overtakes_on_any_scope() {
+fn waiters_keep_order_on_all_scopes() {
     let mut w = World::new();
     let one = gets(&mut w, "a", &[repo(1)], P::Repair);
     assert_eq!(waits(&mut w, "both", &[repo(1), repo(2)], P::Repair), 0);
     assert_eq!(waits(&mut w, "late", &[repo(2)], P::Repair), 1, "free, but wanted by one that came before");
     let now = Command::AcquireLease { scopes: vec![repo(2)], ttl_ms: 5_000 };
-    assert_eq!(rules(w.say(&who("now"), now)), [L::TargetBusy]);
+    assert_eq!(rules(w.send(&who("now"), now)), [L::TargetBusy]);
     release(&mut w, "a", &repo(1), one[&repo(1)]);
     let tokens = gets(&mut w, "both", &[repo(1), repo(2)], P::Repair);
     assert_eq!(tokens.len(), 2, "all of them in one command");
@@ -137,20 +137,20 @@ fn a_lease_is_renewed_as_a_whole() {
     let tokens = gets(&mut w, "a", &[repo(1), repo(2)], P::Repair);
     w.after_ms(20_000);
     let renew = Command::RenewLease { scope: repo(2), token: tokens[&repo(2)], ttl_ms: 60_000 };
-    let Reply::Leased { tokens: same, expires_at, preempt_at } = w.say(&who("a"), renew) else { panic!() };
+    let Reply::Leased { tokens: same, expires_at, preempt_at } = w.send(&who("a"), renew) else { panic!() };
     assert_eq!((same, expires_at, preempt_at), (tokens.clone(), w.now.plus_ms(60_000), None));
     let shorter = Command::RenewLease { scope: repo(1), token: tokens[&repo(1)], ttl_ms: 1_000 };
-    assert!(matches!(w.say(&who("a"), shorter), Reply::Leased { expires_at: e, .. } if e == expires_at), "never shorter than promised");
+    assert!(matches!(w.send(&who("a"), shorter), Reply::Leased { expires_at: e, .. } if e == expires_at), "never shorter than promised");
     w.after_ms(59_999);
     assert_eq!((holder(&w, &repo(1)), holder(&w, &repo(2))), ("human:a".into(), "human:a".into()));
     w.after_ms(1);
     assert_eq!((holder(&w, &repo(1)), holder(&w, &repo(2))), ("nobody".into(), "nobody".into()));
     let late = Command::RenewLease { scope: repo(2), token: tokens[&repo(2)], ttl_ms: 60_000 };
-    assert_eq!(rules(w.say(&who("a"), late)), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&who("a"), late)), [L::NotAllowed]);
 }
 
 #[test]
-fn containment_before_repair_before_savings_with_notice_and_a_new_token() {
+fn higher_class_preempts_with_notice_and_new_token() {
     let mut w = World::new();
     let saver = gets(&mut w, "saver", &[repo(1)], P::Savings);
     waits(&mut w, "other saver", &[repo(1)], P::Savings);
@@ -160,7 +160,7 @@ fn containment_before_repair_before_savings_with_notice_and_a_new_token() {
     let ends = w.now.plus_ms(15_000);
     assert_eq!(at(&w, &repo(1)).unwrap().preempt_at, Some(ends));
     let renew = Command::RenewLease { scope: repo(1), token: saver[&repo(1)], ttl_ms: 60_000 };
-    let Reply::Leased { expires_at, preempt_at, .. } = w.say(&who("saver"), renew) else { panic!() };
+    let Reply::Leased { expires_at, preempt_at, .. } = w.send(&who("saver"), renew) else { panic!() };
     assert_eq!((expires_at, preempt_at), (ends, Some(ends)));
     w.after_ms(9_000);
     waits(&mut w, "container", &[repo(1)], P::Containment);
@@ -170,11 +170,11 @@ fn containment_before_repair_before_savings_with_notice_and_a_new_token() {
     w.after_ms(1);
     let token = gets(&mut w, "container", &[repo(1)], P::Containment)[&repo(1)];
     assert!(token > saver[&repo(1)]);
-    assert_eq!(rules(w.say(&who("saver"), Command::ReleaseLease { scope: repo(1), token: saver[&repo(1)] })), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&who("saver"), Command::ReleaseLease { scope: repo(1), token: saver[&repo(1)] })), [L::NotAllowed]);
 }
 
 #[test]
-fn a_notice_is_taken_back_when_its_waiter_is_gone() {
+fn withdraws_notice_when_waiter_leaves() {
     let mut w = World::new();
     gets(&mut w, "saver", &[repo(1)], P::Savings);
     waits(&mut w, "container", &[repo(1)], P::Containment);
@@ -183,7 +183,7 @@ fn a_notice_is_taken_back_when_its_waiter_is_gone() {
 }
 
 #[test]
-fn nobody_is_preempted_for_one_who_could_not_go_anyway() {
+fn blocked_waiter_does_not_preempt() {
     let mut w = World::new();
     gets(&mut w, "saver", &[repo(1)], P::Savings);
     gets(&mut w, "container", &[repo(2)], P::Containment);
@@ -192,7 +192,7 @@ fn nobody_is_preempted_for_one_who_could_not_go_anyway() {
 }
 
 #[test]
-fn agents_acts_and_other_automation_stand_in_one_line() {
+fn agents_and_automation_share_one_queue() {
     let mut w = World::new();
     let saver = w.permitted(resize(service("shop", 1)));
     waits(&mut w, "container", &[shop()], P::Containment);
@@ -207,7 +207,7 @@ fn agents_acts_and_other_automation_stand_in_one_line() {
 }
 
 #[test]
-fn a_containment_act_preempts_a_repair_act_whatever_its_severity() {
+fn containment_preempts_repair_at_any_severity() {
     let mut w = World::new();
     let repair = w.permitted(limit(service("shop", 1)));
     let (contain, _) = w.propose(quarantine(service("shop", 3)));
@@ -244,7 +244,7 @@ fn an_open_claim_is_never_preempted() {
 
 /// A stream of repairs delays a request for savings, but not forever.
 #[test]
-fn nobody_starves() {
+fn low_priority_waiter_does_not_starve() {
     let mut w = World::new();
     let mut held = ("r0".to_owned(), gets(&mut w, "r0", &[repo(1)], P::Repair)[&repo(1)]);
     waits(&mut w, "saver", &[repo(1)], P::Savings);
@@ -270,7 +270,7 @@ fn nobody_starves() {
 }
 
 #[test]
-fn an_undo_goes_before_those_that_starve() {
+fn undo_precedes_starved_waiters() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
     waits(&mut w, "saver", &[shop()], P::Savings);
@@ -292,5 +292,5 @@ fn one_request_waits_for_one_set_of_scopes() {
     assert_eq!(rules(ask(&mut w, "c", &[repo(2), repo(1)], P::Repair)), [L::Malformed], "not sorted");
     let agent = Principal::Agent(picket_core::ids::AgentKind::Sre);
     let command = Command::QueueLease { scopes: vec![repo(3)], ttl_ms: 5_000, priority: P::Repair };
-    assert_eq!(rules(w.say(&agent, command)), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&agent, command)), [L::NotAllowed]);
 }

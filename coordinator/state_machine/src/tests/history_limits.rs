@@ -25,11 +25,11 @@ fn with(limits: LimitRules) -> World {
 fn ended(w: &mut World, proposal: Proposal, outcome: Outcome) {
     let id = w.done(proposal);
     assert_eq!(w.grade(&id, outcome), Reply::Done);
-    taken_back(w, &id);
+    complete_undo(w, &id);
     w.read();
 }
 
-fn taken_back(w: &mut World, id: &EntryId) {
+fn complete_undo(w: &mut World, id: &EntryId) {
     if let Some(undo) = w.entry(id).child {
         w.claim(&undo);
         w.report(&undo, applied());
@@ -39,11 +39,11 @@ fn taken_back(w: &mut World, id: &EntryId) {
 }
 
 fn reset(w: &mut World, who: &Principal) -> Reply {
-    w.say(who, Command::ResetBreaker { cluster: CLUSTER.into(), why: "looked".into() })
+    w.send(who, Command::ResetBreaker { cluster: CLUSTER.into(), why: "looked".into() })
 }
 
 #[test]
-fn a_freeze_stops_acts_where_it_speaks_also_at_the_claim_and_leaves_undos() {
+fn freeze_blocks_proposals_and_claims_but_not_undos() {
     let mut w = with(LimitRules::default());
     let permitted = w.permitted(limit(service("shop", 1)));
     let harmful = w.done(resize(service("pay", 1)));
@@ -52,11 +52,11 @@ fn a_freeze_stops_acts_where_it_speaks_also_at_the_claim_and_leaves_undos() {
     let except = vec![RemediationKind::Quarantine];
     policy.freezes = vec![Freeze { cluster: None, namespace: None, when, except, why: "release".into() }];
     policy.version += 1;
-    assert_eq!(w.say(&human(), Command::SetPolicy { policy: Box::new(policy) }), Reply::Done);
+    assert_eq!(w.send(&human(), Command::SetPolicy { policy: Box::new(policy) }), Reply::Done);
     assert_eq!(w.try_claim(w.claim_of(&permitted)), Err(vec![L::ChangeFreeze]));
     assert_eq!(w.denied(limit(service("shop", 2))), [L::ChangeFreeze]);
     w.grade(&harmful, regressed());
-    taken_back(&mut w, &harmful);
+    complete_undo(&mut w, &harmful);
     w.read();
     assert_eq!(w.propose(quarantine(service("pay", 3))).1, Ruling::Permitted);
     w.after_ms(60_000);
@@ -65,7 +65,7 @@ fn a_freeze_stops_acts_where_it_speaks_also_at_the_claim_and_leaves_undos() {
 }
 
 #[test]
-fn so_many_acts_an_hour_and_no_more() {
+fn limits_actions_per_hour() {
     let mut w = with(LimitRules { max_actions_per_hour: 2, ..LimitRules::default() });
     ended(&mut w, limit(service("shop", 1)), recovered());
     let second = w.permitted(limit(service("shop", 2)));
@@ -75,14 +75,14 @@ fn so_many_acts_an_hour_and_no_more() {
     assert_eq!(w.denied(limit(service("shop", 4))), [L::RateLimit]);
     w.report(&second, applied());
     w.grade(&second, regressed());
-    taken_back(&mut w, &second);
+    complete_undo(&mut w, &second);
     w.after_ms(HOUR_MS + 1);
     w.read();
     assert_eq!(w.propose(limit(service("shop", 5))).1, Ruling::Permitted);
 }
 
 #[test]
-fn acts_that_end_badly_open_the_breaker_and_only_a_person_closes_it() {
+fn failures_open_breaker_until_reset() {
     let mut w = with(LimitRules { breaker_failures: 2, ..LimitRules::default() });
     let waiting = w.permitted(limit(service("pay", 9)));
     ended(&mut w, resize(service("shop", 1)), regressed());
@@ -97,14 +97,14 @@ fn acts_that_end_badly_open_the_breaker_and_only_a_person_closes_it() {
     w.read();
     assert_eq!(w.denied(limit(service("shop", 3))), [L::BreakerOpen], "time alone does not close it");
     assert_eq!(rules(reset(&mut w, &Principal::Agent(AgentKind::Sre))), [L::NotAllowed]);
-    assert_eq!(rules(w.say(&human(), Command::ResetBreaker { cluster: "nowhere".into(), why: String::new() })), [L::NotAllowed]);
+    assert_eq!(rules(w.send(&human(), Command::ResetBreaker { cluster: "nowhere".into(), why: String::new() })), [L::NotAllowed]);
     assert_eq!(reset(&mut w, &human()), Reply::Done);
     assert_eq!(w.propose(limit(service("shop", 3))).1, Ruling::Permitted);
     assert!(w.state.status().breakers.is_empty());
 }
 
 #[test]
-fn good_ends_and_undos_that_work_count_once_or_not_at_all() {
+fn successes_do_not_count_towards_breaker() {
     let mut w = with(LimitRules { breaker_failures: 2, ..LimitRules::default() });
     for n in 0..4 {
         ended(&mut w, limit(service("shop", n)), recovered());
@@ -114,7 +114,7 @@ fn good_ends_and_undos_that_work_count_once_or_not_at_all() {
 }
 
 #[test]
-fn an_act_and_its_opposite_within_the_hour_go_to_a_person() {
+fn opposite_action_within_hour_needs_approval() {
     let mut w = with(LimitRules::default());
     let scale = |from, replicas| Proposal {
         cause: picket_core::cause::Cause::LoadSurge,
@@ -140,7 +140,7 @@ fn an_act_and_its_opposite_within_the_hour_go_to_a_person() {
 }
 
 #[test]
-fn a_permit_from_before_the_opposite_act_needs_a_person_too() {
+fn claim_rechecks_oscillation() {
     let mut w = with(LimitRules::default());
     let raise = w.permitted(limit(service("shop", 1)));
     w.claim(&raise);
@@ -152,7 +152,7 @@ fn a_permit_from_before_the_opposite_act_needs_a_person_too() {
 }
 
 #[test]
-fn nothing_is_done_in_a_cluster_that_was_not_watched_for_long_enough() {
+fn denies_actions_during_warmup() {
     let mut w = with(LimitRules { warmup_ms: 25_000, ..LimitRules::default() });
     assert_eq!(w.denied(limit(service("shop", 1))), [L::ColdStart]);
     for _ in 0..3 {

@@ -20,23 +20,23 @@ const NAMES_MAX: usize = 200_000;
 const POLICY_BYTES_MAX: usize = 64 * 1024;
 const FORGET_MAX: usize = 1024;
 
-fn bad(why: String) -> Violation {
+fn malformed(why: String) -> Violation {
     Violation::new(LimitRule::Malformed, None, why)
 }
 
-fn short(what: &str, text: &str, max: usize) -> Result<(), Violation> {
-    if text.len() <= max { Ok(()) } else { Err(bad(format!("{what} has {} bytes, {max} are allowed", text.len()))) }
+fn check_length(what: &str, text: &str, max: usize) -> Result<(), Violation> {
+    if text.len() <= max { Ok(()) } else { Err(malformed(format!("{what} has {} bytes, {max} are allowed", text.len()))) }
 }
 
-fn id(what: &str, text: &str) -> Result<(), Violation> {
+fn check_id(what: &str, text: &str) -> Result<(), Violation> {
     if text.is_empty() {
-        return Err(bad(format!("{what} is empty")));
+        return Err(malformed(format!("{what} is empty")));
     }
-    short(what, text, ID_BYTES_MAX)
+    check_length(what, text, ID_BYTES_MAX)
 }
 
 pub(crate) fn check_request(request: &RequestId) -> Result<(), String> {
-    id("the request id", request.as_str()).map_err(|v| v.reason)
+    check_id("the request id", request.as_str()).map_err(|v| v.reason)
 }
 
 /// Checks a command. All code that runs after this relies on the bounds.
@@ -49,14 +49,14 @@ pub(crate) fn check_command(command: &Command) -> Result<(), Violation> {
         }
         Command::PostChanges { facts, .. } => check_facts(facts),
         Command::Claim { claim } => {
-            id("before_digest", claim.before_digest.0.as_str())?;
-            id("audit_hash", claim.audit_hash.0.as_str())
+            check_id("before_digest", claim.before_digest.0.as_str())?;
+            check_id("audit_hash", claim.audit_hash.0.as_str())
         }
         Command::Report { report, .. } => check_report(report),
-        Command::Grade { outcome, .. } => short("the grade's reason", outcome.why(), TEXT_BYTES_MAX),
+        Command::Grade { outcome, .. } => check_length("the grade's reason", outcome.why(), TEXT_BYTES_MAX),
         Command::ForeignEvidence { evidence, .. } => {
-            short("what was done", &evidence.what, TEXT_BYTES_MAX)?;
-            short("who did it", &evidence.by, ID_BYTES_MAX)
+            check_length("what was done", &evidence.what, TEXT_BYTES_MAX)?;
+            check_length("who did it", &evidence.by, ID_BYTES_MAX)
         }
         Command::Deny { why, .. }
         | Command::Withdraw { why, .. }
@@ -64,38 +64,38 @@ pub(crate) fn check_command(command: &Command) -> Result<(), Violation> {
         | Command::RestartEvidence { why, .. }
         | Command::WaiveJournal { why, .. }
         | Command::RetireCluster { why, .. }
-        | Command::ResetBreaker { why, .. } => short("the reason", why, TEXT_BYTES_MAX),
-        Command::ReportViolation { detail, .. } => short("the detail", detail, TEXT_BYTES_MAX),
+        | Command::ResetBreaker { why, .. } => check_length("the reason", why, TEXT_BYTES_MAX),
+        Command::ReportViolation { detail, .. } => check_length("the detail", detail, TEXT_BYTES_MAX),
         Command::Adjudicate { adjudication } => {
             if adjudication.stated.is_some_and(|stated| !(0.0..=1.0).contains(&stated)) {
-                return Err(bad("the probability that was stated is not between 0 and 1".to_owned()));
+                return Err(malformed("the probability that was stated is not between 0 and 1".to_owned()));
             }
-            id("the episode", &adjudication.episode)
+            check_id("the episode", &adjudication.episode)
         }
-        Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => Err(bad("the policy is too long".to_owned())),
+        Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => Err(malformed("the policy is too long".to_owned())),
         Command::ForgetAnswers { requests } if requests.len() > FORGET_MAX => {
             Err(bounds::full("answers to forget", requests.len(), FORGET_MAX, "requests in one command"))
         }
         Command::UploadJournal { acts, .. } => {
             restore::check_page(acts)?;
             acts.iter().try_for_each(|act| {
-                id("the entry id", act.claim.entry.as_str())?;
-                id("before_digest", act.claim.before_digest.0.as_str())?;
-                id("audit_hash", act.claim.audit_hash.0.as_str())?;
+                check_id("the entry id", act.claim.entry.as_str())?;
+                check_id("before_digest", act.claim.before_digest.0.as_str())?;
+                check_id("audit_hash", act.claim.audit_hash.0.as_str())?;
                 check_proposal(&act.proposal)?;
                 if let Work::Undo { receipt: r, .. } = &act.work {
                     receipt(r)?;
                 }
                 if act.work.digest() != act.claim.digest || act.cost_pods > PODS_MAX {
-                    return Err(bad(format!("{} is not the act that its claim names, or costs too much", act.claim.entry)));
+                    return Err(malformed(format!("{} is not the act that its claim names, or costs too much", act.claim.entry)));
                 }
                 act.report.as_ref().map_or(Ok(()), check_report)
             })
         }
-        Command::ChangeMembers { change: MemberChange::Add { address, .. } } => id("the address", address),
+        Command::ChangeMembers { change: MemberChange::Add { address, .. } } => check_id("the address", address),
         Command::AcquireLease { scopes, .. } | Command::QueueLease { scopes, .. } => {
             for scope in scopes {
-                short("a scope", &scope.to_string(), ID_BYTES_MAX)?;
+                check_length("a scope", &scope.to_string(), ID_BYTES_MAX)?;
             }
             Ok(())
         }
@@ -104,25 +104,25 @@ pub(crate) fn check_command(command: &Command) -> Result<(), Violation> {
 }
 
 fn check_proposal(proposal: &Proposal) -> Result<(), Violation> {
-    id("the proposal id", proposal.id.as_str())?;
-    id("the incident id", proposal.incident.as_str())?;
-    short("the sentence", &proposal.sentence, TEXT_BYTES_MAX)?;
+    check_id("the proposal id", proposal.id.as_str())?;
+    check_id("the incident id", proposal.incident.as_str())?;
+    check_length("the sentence", &proposal.sentence, TEXT_BYTES_MAX)?;
     let service = &proposal.action.service;
     for (what, text) in [("the cluster", service.cluster.as_str()), ("the namespace", &service.namespace), ("the service", &service.name)] {
-        id(what, text)?;
+        check_id(what, text)?;
         if text.contains('/') {
-            return Err(bad(format!("{what} `{text}` contains a slash")));
+            return Err(malformed(format!("{what} `{text}` contains a slash")));
         }
     }
     if proposal.symptoms.len() > SYMPTOMS_MAX {
-        return Err(bad(format!("{} symptoms, {SYMPTOMS_MAX} are allowed", proposal.symptoms.len())));
+        return Err(malformed(format!("{} symptoms, {SYMPTOMS_MAX} are allowed", proposal.symptoms.len())));
     }
     if size_of_json(&proposal.action) > TEXT_BYTES_MAX {
-        return Err(bad("the action's parameters are too long".to_owned()));
+        return Err(malformed("the action's parameters are too long".to_owned()));
     }
     // NaN passes comparisons that look for wrong values, and JSON cannot represent it.
     let finite = proposal.confidence.is_finite() && proposal.monthly_saving_usd.is_none_or(f64::is_finite);
-    if finite { Ok(()) } else { Err(bad("confidence or saving is not a number".to_owned())) }
+    if finite { Ok(()) } else { Err(malformed("confidence or saving is not a number".to_owned())) }
 }
 
 fn check_facts(facts: &ClusterFacts) -> Result<(), Violation> {
@@ -136,28 +136,28 @@ pub(crate) fn check_services<'a>(
     count: usize,
 ) -> Result<(), Violation> {
     if count > SERVICES_MAX {
-        return Err(bad(format!("{count} services, {SERVICES_MAX} are allowed")));
+        return Err(malformed(format!("{count} services, {SERVICES_MAX} are allowed")));
     }
     let mut names = 0;
     let mut pods = 0u32;
     for (service, known) in services {
         if service.cluster != *cluster {
-            return Err(bad(format!("{service} is not of cluster {cluster}")));
+            return Err(malformed(format!("{service} is not of cluster {cluster}")));
         }
         if !known.error_budget_burn.is_finite() {
-            return Err(bad(format!("the error budget burn of {service} is not a number")));
+            return Err(malformed(format!("the error budget burn of {service} is not a number")));
         }
         names += known.dependants.len() + known.namespaces_touched.len();
         for count in [known.ready, known.total, known.desired, known.disrupted_by_others] {
             if count > PODS_MAX {
-                return Err(bad(format!("{service} has {count} pods, {PODS_MAX} are allowed")));
+                return Err(malformed(format!("{service} has {count} pods, {PODS_MAX} are allowed")));
             }
             // Other code adds these numbers over all services as plain `u32`.
             pods = pods.saturating_add(count);
         }
     }
     if names > NAMES_MAX || pods == u32::MAX {
-        return Err(bad(format!("the facts of {cluster} are too large")));
+        return Err(malformed(format!("the facts of {cluster} are too large")));
     }
     Ok(())
 }
@@ -165,15 +165,15 @@ pub(crate) fn check_services<'a>(
 fn check_report(report: &Report) -> Result<(), Violation> {
     match report {
         Report::Applied { receipt: r } => receipt(r),
-        Report::NoEffect { why } => short("the reason", why, TEXT_BYTES_MAX),
+        Report::NoEffect { why } => check_length("the reason", why, TEXT_BYTES_MAX),
         Report::CannotTell { why, landed, .. } => {
-            short("the reason", why, TEXT_BYTES_MAX).and_then(|()| landed.as_ref().map_or(Ok(()), receipt))
+            check_length("the reason", why, TEXT_BYTES_MAX).and_then(|()| landed.as_ref().map_or(Ok(()), receipt))
         }
     }
 }
 
 fn receipt(r: &Receipt) -> Result<(), Violation> {
-    if size_of_json(r) > RECEIPT_BYTES_MAX { Err(bad(format!("the receipt is larger than {RECEIPT_BYTES_MAX} bytes"))) } else { Ok(()) }
+    if size_of_json(r) > RECEIPT_BYTES_MAX { Err(malformed(format!("the receipt is larger than {RECEIPT_BYTES_MAX} bytes"))) } else { Ok(()) }
 }
 
 fn size_of_json<T: Serialize>(value: &T) -> usize {
