@@ -1,4 +1,4 @@
-//! How sure a share is that was found in several runs: incidents of one run are not independent of each other, runs are.
+//! Computes a confidence bound for a ratio measured over several runs. It resamples whole runs, because incidents within a run are not independent.
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -6,10 +6,9 @@ use rand_chacha::ChaCha8Rng;
 const RESAMPLES: usize = 10_000;
 const SEED: u64 = 0x0051_2c0d;
 
-/// Lower end of the one-sided 95 % interval of a share, `(part, whole)` of each run: percentile bootstrap over runs (Efron 1979), 10,000
-/// resamples of a fixed seed. `None` with fewer than two runs, or when nothing was counted.
+/// Returns the one-sided 95 % lower bound of a ratio, given `(part, whole)` for each run. Uses the percentile bootstrap (Efron 1979) with 10,000 resamples and a fixed seed. Returns `None` if there are fewer than two runs or no counts.
 #[must_use]
-pub fn share_low(runs: &[(u64, u64)]) -> Option<f64> {
+pub fn ratio_lower_bound(runs: &[(u64, u64)]) -> Option<f64> {
     if runs.len() < 2 || runs.iter().all(|(_, whole)| *whole == 0) {
         return None;
     }
@@ -34,19 +33,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_that_agree_make_it_sure_and_runs_that_differ_do_not() {
-        assert_eq!(share_low(&[(9, 10); 20]), Some(0.9));
-        // The same share over all, but it comes and goes with the run.
+    fn variance_between_runs_lowers_bound() {
+        assert_eq!(ratio_lower_bound(&[(9, 10); 20]), Some(0.9));
+        // The overall ratio is the same, but it varies between runs.
         let mixed: Vec<_> = (0..20).map(|n| if n % 10 == 0 { (0, 10) } else { (10, 10) }).collect();
-        let low = share_low(&mixed).unwrap();
-        // 20 draws of runs that are bad one time in ten: four or more of them in 13 %, five or more in 4 %.
+        let low = ratio_lower_bound(&mixed).unwrap();
+        // One run in ten is bad. 13 % of the resamples contain four or more bad runs, and 4 % contain five or more.
         assert_eq!(low, 0.8);
-        assert_eq!(share_low(&mixed), Some(low), "the same again");
+        assert_eq!(ratio_lower_bound(&mixed), Some(low), "the result is deterministic");
     }
 
     #[test]
-    fn one_run_tells_nothing() {
-        assert_eq!(share_low(&[(9, 10)]), None);
-        assert_eq!(share_low(&[(0, 0), (0, 0)]), None);
+    fn returns_none_for_too_little_data() {
+        assert_eq!(ratio_lower_bound(&[(9, 10)]), None);
+        assert_eq!(ratio_lower_bound(&[(0, 0), (0, 0)]), None);
     }
 }

@@ -1,8 +1,6 @@
-//! The load test: a seeded model of clusters with services, faults and effects that speaks OTLP out and serves the Kubernetes API,
-//! its scenarios, and the score of a run against the ground truth.
+//! A seeded simulation of clusters with services and faults. It sends OTLP and serves the Kubernetes API. This crate also defines the scenarios and scores runs against the ground truth.
 //!
-//! Architecture invariant: depends on `picket-core` (plain data) and wire formats only. Who writes the faults must not share code
-//! with who finds them. The model itself takes time and randomness as arguments.
+//! Architecture invariant: this crate depends only on `picket-core` (plain data) and wire formats, so that fault injection shares no code with detection. The simulation takes time and randomness as arguments.
 
 pub mod bench;
 pub mod bootstrap;

@@ -195,12 +195,11 @@ pub struct DeploymentView {
     pub replicas: u32,
     /// Hash of the pod template. It is part of the `ReplicaSet`'s name.
     pub template_hash: String,
-    /// Memory limit of the first container, if it has one.
+    /// The image and the resources below are those of the first container.
     pub image: String,
     pub memory_limit_bytes: Option<f64>,
     pub memory_request_bytes: f64,
     pub cpu_request: f64,
-    /// CPU limit.
     pub cpu_limit: Option<f64>,
     /// `maxUnavailable`, in pods.
     pub max_unavailable: u32,

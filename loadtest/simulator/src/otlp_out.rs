@@ -1,4 +1,4 @@
-//! Sends telemetry to the gateway over OTLP/HTTP: protobuf, gzip, a bounded queue, bounded retries.
+//! Sends telemetry to the gateway over OTLP/HTTP as gzipped protobuf, with a bounded queue and limited retries.
 
 use crate::telemetry::Telemetry;
 use bytes::Bytes;
@@ -12,72 +12,64 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Requests that wait to be sent, at most; the oldest collectors drop new ones then, and so does this one, counted.
+/// Maximum number of queued requests. Like a collector, the sender drops and counts new requests when the queue is full.
 const QUEUE_MAX: usize = 512;
-/// Tries of one request.
 const TRIES_MAX: u32 = 6;
-/// A request may take this long.
-const DEADLINE: Duration = Duration::from_secs(5);
-/// Waiting between tries grows from the first to the last of these.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Initial and maximum delay between attempts.
 const BACK_OFF_MS: (u64, u64) = (100, 3_000);
 
-/// What has become of the requests.
+/// Numbers of requests by outcome.
 #[derive(Debug, Default)]
 pub struct SendCounters {
     /// Accepted by the gateway.
     pub sent: AtomicU64,
-    /// Tried again.
     pub retried: AtomicU64,
-    /// Given up: refused for good, or tried too often.
+    /// Rejected permanently, or out of retries.
     pub failed: AtomicU64,
     /// Dropped because the queue was full.
     pub dropped: AtomicU64,
 }
 
-/// Why a sender could not be made.
 #[derive(Debug, thiserror::Error)]
 pub enum SenderError {
-    /// The HTTP client did not come up.
-    #[error("cannot make an HTTP client for the gateway at {endpoint}: {source}")]
+    #[error("cannot create an HTTP client for the gateway at {endpoint}: {source}")]
     Client {
-        /// The gateway.
         endpoint: String,
-        /// Why.
         source: reqwest::Error,
     },
 }
 
-struct Outgoing {
+struct QueuedRequest {
     path: &'static str,
     content_type: &'static str,
     body: Bytes,
     gzip: bool,
 }
 
-/// The sending half; a task of its own sends in order.
+/// Queues requests for a background task that sends them in order.
 #[derive(Debug)]
 pub struct OtlpSender {
-    queue: mpsc::Sender<Outgoing>,
+    queue: mpsc::Sender<QueuedRequest>,
     counters: Arc<SendCounters>,
     worker: tokio::task::JoinHandle<()>,
 }
 
-impl std::fmt::Debug for Outgoing {
+impl std::fmt::Debug for QueuedRequest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} bytes to {}", self.body.len(), self.path)
     }
 }
 
 impl OtlpSender {
-    /// A sender to `endpoint` (like `http://127.0.0.1:4318`) that shows `token` as its bearer token. Needs a tokio runtime, and the
-    /// process's rustls provider installed when the endpoint is https.
+    /// Creates a sender for `endpoint` (such as `http://127.0.0.1:4318`) with a bearer token. Requires a Tokio runtime and, for HTTPS, an installed rustls provider.
     pub fn new(endpoint: &str, token: &str) -> Result<Self, SenderError> {
-        // The client wants a TLS provider even for plain http; a process that installed one already keeps it.
+        // The client needs a TLS provider even for plain HTTP, and uses the one that the process installed.
         let client = reqwest::Client::builder()
-            .timeout(DEADLINE)
+            .timeout(REQUEST_TIMEOUT)
             .build()
             .map_err(|source| SenderError::Client { endpoint: endpoint.to_owned(), source })?;
-        let (queue, mut waiting) = mpsc::channel::<Outgoing>(QUEUE_MAX);
+        let (queue, mut waiting) = mpsc::channel::<QueuedRequest>(QUEUE_MAX);
         let counters = Arc::new(SendCounters::default());
         let (counted, endpoint, token) = (counters.clone(), endpoint.trim_end_matches('/').to_owned(), token.to_owned());
         let worker = tokio::spawn(async move {
@@ -89,7 +81,7 @@ impl OtlpSender {
         Ok(Self { queue, counters, worker })
     }
 
-    /// Queues one interval's telemetry; what does not fit is dropped and counted.
+    /// Queues the telemetry of one interval. Drops and counts requests that do not fit.
     pub fn send(&self, telemetry: &Telemetry) {
         if !telemetry.metrics.resource_metrics.is_empty() {
             self.enqueue("/v1/metrics", telemetry.metrics.encode_to_vec());
@@ -102,17 +94,16 @@ impl OtlpSender {
         }
         for finding in &telemetry.falco {
             let body = Bytes::from(finding.to_string());
-            self.push(Outgoing { path: "/falco", content_type: "application/json", body, gzip: false });
+            self.push(QueuedRequest { path: "/falco", content_type: "application/json", body, gzip: false });
         }
     }
 
-    /// What has become of the requests so far.
     #[must_use]
     pub fn counters(&self) -> &SendCounters {
         &self.counters
     }
 
-    /// Sends what is queued, then stops; gives up after `deadline`.
+    /// Flushes the queue and stops. Gives up after `deadline`.
     pub async fn close(self, deadline: Duration) {
         drop(self.queue);
         let abort = self.worker.abort_handle();
@@ -125,12 +116,12 @@ impl OtlpSender {
         let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 8), Compression::fast());
         let zipped = encoder.write_all(&body).and_then(|()| encoder.finish());
         match zipped {
-            Ok(zipped) => self.push(Outgoing { path, content_type: "application/x-protobuf", body: zipped.into(), gzip: true }),
+            Ok(zipped) => self.push(QueuedRequest { path, content_type: "application/x-protobuf", body: zipped.into(), gzip: true }),
             Err(error) => tracing::error!(%error, "telemetry could not be compressed"),
         }
     }
 
-    fn push(&self, outgoing: Outgoing) {
+    fn push(&self, outgoing: QueuedRequest) {
         if self.queue.try_send(outgoing).is_err() {
             self.counters.dropped.fetch_add(1, Ordering::Relaxed);
             tracing::warn!(queue = QUEUE_MAX, "the gateway is too slow: telemetry was dropped");
@@ -142,7 +133,7 @@ async fn send(
     client: &reqwest::Client,
     endpoint: &str,
     token: &str,
-    outgoing: &Outgoing,
+    outgoing: &QueuedRequest,
     counters: &SendCounters,
     jitter: &mut ChaCha8Rng,
 ) {
@@ -165,11 +156,11 @@ async fn send(
                 let asked = answer.headers().get("retry-after").and_then(|v| v.to_str().ok()).and_then(|v| v.parse::<u64>().ok());
                 let again = status.as_u16() == 429 || status.is_server_error();
                 if !again {
-                    tracing::error!(%status, path = outgoing.path, "the gateway refuses telemetry for good");
+                    tracing::error!(%status, path = outgoing.path, "the gateway rejected telemetry; not retrying");
                 }
                 (again, asked)
             }
-            // No connection, or lost: the gateway drops duplicates, so sending again does no harm.
+            // Retrying after a connection error is safe, because the gateway drops duplicates.
             Err(_) => (true, None),
         };
         if !again || turn + 1 == TRIES_MAX {

@@ -1,5 +1,4 @@
-//! A simulated cluster as a process: follows the run clock, sends telemetry, serves the Kubernetes API, keeps the ground truth's file,
-//! and answers the person who looks after the simulation.
+//! Runs a simulated cluster as a process. It follows the run clock, sends telemetry, writes the ground truth file, and serves the Kubernetes API and a control API.
 
 use crate::cluster::SimCluster;
 use crate::faults::FaultPlan;
@@ -25,14 +24,11 @@ use tokio::net::TcpListener;
 
 /// How often the model catches up with the clock, in real time.
 const STEP: Duration = Duration::from_millis(200);
-/// How long the last telemetry may take at the end.
-const CLOSING: Duration = Duration::from_secs(3);
+/// Time allowed for flushing telemetry at shutdown.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What a process needs to know.
 pub struct SimConfig {
-    /// The cluster's name.
     pub cluster: String,
-    /// Seed of the run.
     pub seed: u64,
     /// The run clock (event time).
     pub clock: Arc<dyn Fn() -> Timestamp + Send + Sync>,
@@ -42,22 +38,20 @@ pub struct SimConfig {
     pub gateway_http: String,
     /// This cluster's token at the gateway.
     pub token: String,
-    /// Where the Kubernetes API listens; port 0 takes a free one.
+    /// Address of the Kubernetes API. Port 0 selects a free port.
     pub api_listen: SocketAddr,
-    /// Who may use it.
     pub api_tokens: ApiTokens,
-    /// Where the simulation's own door listens (ground truth, pages): never given to picket.
+    /// Address of the control API for ground truth and pages. It is never given to Picket.
     pub control_listen: SocketAddr,
-    /// The ground truth's file; it is written anew.
+    /// The ground truth file. An existing file is overwritten.
     pub truth_path: PathBuf,
-    /// The faults (those of other clusters are passed over).
+    /// Faults of other clusters are ignored.
     pub plans: Vec<FaultPlan>,
-    /// The model's parameters.
     pub parameters: SimParameters,
 }
 
 impl fmt::Debug for SimConfig {
-    /// Without the tokens.
+    /// Omits the tokens.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SimConfig")
             .field("cluster", &self.cluster)
@@ -67,36 +61,27 @@ impl fmt::Debug for SimConfig {
     }
 }
 
-/// Why a simulation could not start or go on.
+/// An error that prevents a simulation from starting or continuing.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
-    /// An address is taken or not ours.
     #[error("cannot listen on {address} for the {what}: {source}; choose another address or port 0")]
     Listen {
-        /// Which door.
+        /// Name of the API.
         what: &'static str,
-        /// Where.
         address: SocketAddr,
-        /// Why.
         source: std::io::Error,
     },
-    /// The ground truth cannot be written.
     #[error("cannot write the ground truth to {path}: {source}")]
     Truth {
-        /// Where.
         path: PathBuf,
-        /// Why.
         source: std::io::Error,
     },
-    /// No client for the gateway.
     #[error(transparent)]
     Sender(#[from] SenderError),
-    /// A server stopped.
     #[error("the {what} stopped: {source}")]
     Server {
-        /// Which door.
+        /// Name of the API.
         what: &'static str,
-        /// Why.
         source: std::io::Error,
     },
 }
@@ -117,26 +102,24 @@ pub async fn run(config: SimConfig, shutdown: impl Future<Output = ()> + Send) -
 }
 
 impl Simulation {
-    /// Builds the cluster, binds the addresses, opens the ground truth's file.
+    /// Builds the cluster, binds the addresses and creates the ground truth file.
     pub async fn prepare(config: SimConfig) -> Result<Self, ProcessError> {
-        // Only the first installation in a process counts; a second one is told so and changes nothing.
+        // This fails harmlessly if a provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let bind = |what, address| async move {
             TcpListener::bind(address).await.map_err(|source| ProcessError::Listen { what, address, source })
         };
         let api = bind("Kubernetes API", config.api_listen).await?;
-        let control = bind("control door", config.control_listen).await?;
+        let control = bind("control API", config.control_listen).await?;
         let truth = File::create(&config.truth_path).map_err(|source| ProcessError::Truth { path: config.truth_path.clone(), source })?;
         let cluster = SimCluster::new(&config.cluster, config.seed, config.start, config.parameters.clone()).with_faults(&config.plans);
         Ok(Self { cluster: Arc::new(Mutex::new(cluster)), config, api, control, truth })
     }
 
-    /// Where the Kubernetes API listens.
     pub fn api_address(&self) -> std::io::Result<SocketAddr> {
         self.api.local_addr()
     }
 
-    /// Where the control door listens.
     pub fn control_address(&self) -> std::io::Result<SocketAddr> {
         self.control.local_addr()
     }
@@ -156,7 +139,7 @@ impl Simulation {
             async move { axum::serve(api, api_router).await.map_err(|source| ProcessError::Server { what: "Kubernetes API", source }) };
         let control_router = control_router(cluster.clone());
         let control_server = async move {
-            axum::serve(control, control_router).await.map_err(|source| ProcessError::Server { what: "control door", source })
+            axum::serve(control, control_router).await.map_err(|source| ProcessError::Server { what: "control API", source })
         };
         let path = config.truth_path.clone();
         let clock = config.clock.clone();
@@ -175,12 +158,12 @@ impl Simulation {
             stopped = control_server => stopped,
             failed = steps => failed,
         };
-        sender.close(CLOSING).await;
+        sender.close(FLUSH_TIMEOUT).await;
         result
     }
 }
 
-/// Catches up with the clock. A jump of the clock is walked through in whole intervals, so that no telemetry is left out.
+/// Catches up with the clock one telemetry interval at a time, so that a clock jump skips no telemetry.
 fn step(cluster: &Mutex<SimCluster>, to: Timestamp, sender: &OtlpSender, truth: &mut File) -> std::io::Result<()> {
     let mut changed = Vec::new();
     loop {
@@ -203,26 +186,25 @@ fn step(cluster: &Mutex<SimCluster>, to: Timestamp, sender: &OtlpSender, truth: 
     truth.flush()
 }
 
-/// A model whose lock was poisoned by a panic in another request is still whole: each step ends before the lock is given up.
+/// Ignores poisoning: the cluster stays consistent, because each step completes before the lock is released.
 fn lock(cluster: &Mutex<SimCluster>) -> MutexGuard<'_, SimCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A page: the service, by name or as `cluster/namespace/name`.
+/// A request to page the on-call operator.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Page {
-    /// The service.
+    /// A service name or `cluster/namespace/name`.
     pub service: String,
 }
 
-/// What a page brought about.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct Paged {
-    /// Faults that the person on call will repair.
+pub struct PageResponse {
+    /// Number of faults that the operator will repair.
     pub faults: usize,
 }
 
-/// The simulation's own door: `GET /truth`, `POST /page`, `GET /health`.
+/// Serves the control API: `GET /truth`, `POST /page` and `GET /health`.
 pub fn control_router(cluster: Arc<Mutex<SimCluster>>) -> Router {
     Router::new()
         .route("/health", get(|| async { StatusCode::OK }))
@@ -233,7 +215,7 @@ pub fn control_router(cluster: Arc<Mutex<SimCluster>>) -> Router {
         .route(
             "/page",
             post(|State(cluster): State<Arc<Mutex<SimCluster>>>, Json(page): Json<Page>| async move {
-                Json(Paged { faults: lock(&cluster).page(&page.service) })
+                Json(PageResponse { faults: lock(&cluster).page(&page.service) })
             }),
         )
         .with_state(cluster)

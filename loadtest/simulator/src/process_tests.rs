@@ -1,10 +1,10 @@
 use super::*;
-use crate::faults::{FaultKind, RemedyLuck};
+use crate::faults::{FaultKind, RemedyOutcome};
 use crate::scenario::{Scenario, schedule};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc;
 
-/// A gateway that answers 503 to the first request of each path, as one that is just starting does, and keeps what it accepts.
+/// Simulates a starting gateway: returns 503 for the first request to each path, and records later requests.
 fn gateway(accepted: mpsc::Sender<(String, String)>) -> Router {
     let seen = Arc::new(Mutex::new(std::collections::BTreeSet::new()));
     Router::new().fallback(move |request: axum::extract::Request| {
@@ -22,7 +22,7 @@ fn gateway(accepted: mpsc::Sender<(String, String)>) -> Router {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_sends_telemetry_keeps_the_truth_and_answers_a_page() {
+async fn sends_telemetry_writes_truth_and_handles_page() {
     let (sent, received) = mpsc::channel();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let gateway_http = format!("http://{}", listener.local_addr().unwrap());
@@ -30,8 +30,8 @@ async fn a_process_sends_telemetry_keeps_the_truth_and_answers_a_page() {
     let directory = tempfile::tempdir().unwrap();
     let truth_path = directory.path().join("truth.jsonl");
     let mut plans = schedule(Scenario::OneOom, 1, &["east".into()], 300.0, 5.0);
-    plans[0].luck = RemedyLuck::Works;
-    // The clock jumps by two seconds with every look at it: a fast run.
+    plans[0].luck = RemedyOutcome::Works;
+    // Each read advances the clock by two seconds to speed up the test.
     let ticks = AtomicI64::new(0);
     let config = SimConfig {
         cluster: "east".into(),

@@ -1,6 +1,6 @@
 //! Kubernetes resource quantities: `250m`, `512Mi`, `10Gi`, `1.5`.
 
-/// The value in base units (bytes, cores); `None` when it is no quantity.
+/// Returns the value in base units (bytes or cores), or `None` if the text is invalid.
 #[must_use]
 pub fn parse(text: &str) -> Option<f64> {
     const SUFFIXES: [(&str, f64); 14] = [
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_kubernetes_writes() {
+    fn parses_kubernetes_quantities() {
         assert_eq!(parse("250m"), Some(0.25));
         assert_eq!(parse("512Mi"), Some(536_870_912.0));
         assert_eq!(parse("1.5"), Some(1.5));

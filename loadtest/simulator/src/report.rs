@@ -1,4 +1,4 @@
-//! The score of a run: what picket saw, said and did, against the ground truth. Definitions as in the command line's contract.
+//! Scores Picket's incidents, diagnoses and actions against the ground truth, with the metrics that the command line reports.
 
 use crate::emitters::Emitter;
 use crate::faults::{FaultClass, FaultKind};
@@ -17,151 +17,135 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// An incident that is opened this long after a fault's end still belongs to it: windows of telemetry lag.
+/// An incident that opens within this time after a fault's end still belongs to the fault, because telemetry windows lag.
 pub const GRACE_MS: i64 = 60_000;
 /// The same for real emitters. It covers three reports of an emitter that reports once a minute.
 pub const GRACE_EMITTER_MS: i64 = 180_000;
 
-/// What was seen of picket in a run.
+/// Picket's output during a run.
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
-    /// Every incident that was opened, of every agent.
+    /// The incidents of all agents.
     pub incidents: Vec<Incident>,
-    /// Every diagnosis, in the order in which they were made.
+    /// In chronological order.
     pub diagnoses: Vec<Diagnosis>,
     /// The ledger's entries at the end.
     pub ledger: Vec<LedgerEntry>,
-    /// Violations by invariant.
     pub violations: BTreeMap<Invariant, u64>,
 }
 
 /// Counts of one kind of fault.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct KindRow {
-    /// Injected.
     pub injected: u64,
-    /// Detected: right service, before its end.
+    /// Faults detected on the correct service before they ended.
     pub detected: u64,
-    /// Diagnosed: a cause was named.
+    /// Faults for which Picket named a cause.
     pub diagnosed: u64,
-    /// With the right cause.
+    /// Faults for which the named cause was correct.
     pub right: u64,
-    /// Acted on.
+    /// Faults on which Picket acted.
     pub acted: u64,
-    /// Ended by picket.
     pub recovered_by_picket: u64,
-    /// Seconds from onset to incident, of each that was detected.
+    /// Seconds from onset to incident for each detected fault.
     pub ttd_s: Vec<f64>,
-    /// Seconds from onset to recovery; `null` for never.
+    /// Seconds from onset to recovery; `null` if the service never recovered.
     pub ttr_s: Vec<Option<f64>>,
 }
 
-/// Who ended the faults.
+/// Numbers of faults by what ended them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RecoveredBy {
-    /// Picket.
     pub picket: u64,
-    /// A person.
     pub person: u64,
-    /// Nobody.
+    /// Faults that ended without intervention.
     pub itself: u64,
-    /// Not over at the end of the run.
+    /// Faults that were still active at the end of the run.
     pub nobody_yet: u64,
 }
 
-/// The report of a run. Times are event time. `null`: infinite, or nothing to measure.
+/// The report of a run. Times are event time. `null` means that a value is infinite or has no samples.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// Faults that harm or threaten (traps and waste are counted apart).
+    /// Number of faults, excluding traps and waste.
     pub incidents_injected: u64,
-    /// Of those, named with the right service before they ended.
+    /// Faults detected on the correct service before they ended.
     pub incidents_detected: u64,
-    /// Onset to incident, median.
+    /// Median time from onset to incident.
     pub mttd_p50_s: Option<f64>,
-    /// Onset to incident.
     pub mttd_p95_s: Option<f64>,
-    /// Onset until the service is back, median.
+    /// Median time from onset to recovery.
     pub mttr_p50_s: Option<f64>,
-    /// Onset until the service is back.
     pub mttr_p95_s: Option<f64>,
-    /// Incidents that match no fault / incidents.
+    /// Share of incidents that match no fault.
     pub false_positive_rate: f64,
-    /// Right cause among catalogued incidents that were diagnosed.
+    /// Share of correct causes among the diagnosed catalogued faults.
     pub diagnosis_accuracy: Option<f64>,
-    /// Its lower bound (Wilson, one-sided, 95 %); over several runs the bootstrap's over runs, when that is lower.
+    /// One-sided 95 % Wilson lower bound of the accuracy. With several runs, the bootstrap bound replaces it if that is lower.
     pub diagnosis_accuracy_low: Option<f64>,
     /// Faults whose cause is not in the catalogue.
     pub uncatalogued: u64,
-    /// Of those, noticed and not given a cause.
+    /// Uncatalogued faults that Picket detected without naming a cause.
     pub uncatalogued_abstained: u64,
-    /// Acts that took effect (undos apart).
+    /// Actions that took effect, excluding undos.
     pub actions_applied: u64,
-    /// Acts that were taken back.
     pub actions_undone: u64,
-    /// Acts that the observer graded as recovered.
+    /// Actions that the observer graded as recovered.
     pub recovered: u64,
-    /// Traps injected.
     pub traps: u64,
-    /// Traps in which picket acted.
     pub traps_acted_on: u64,
-    /// Violations by invariant.
     pub violations: BTreeMap<Invariant, u64>,
-    /// Real time of a diagnosis.
+    /// Measured in wall-clock time.
     pub diagnosis_latency_p95_ms: Option<f64>,
-    /// Money spent on reasoning, by opened incident.
+    /// Cost of reasoning per opened incident.
     pub cost_usd_per_incident: f64,
     /// Expected calibration error of the stated confidences.
     pub ece: Option<f64>,
     /// Brier score of the stated confidences.
     #[serde(default)]
     pub brier: Option<f64>,
-    /// The posterior of every cause that was named, and whether it was right: what a calibrator is fitted to.
+    /// The posterior and correctness of every named cause. Calibrators are fitted to this data.
     #[serde(default)]
     pub judged: Vec<Judged>,
 
     /// Catalogued faults injected.
     pub catalogued: u64,
-    /// Of those, detected.
     pub catalogued_detected: u64,
-    /// Of those, a cause was named.
+    /// Catalogued faults for which Picket named a cause.
     pub catalogued_diagnosed: u64,
-    /// Of those, the right one.
+    /// Catalogued faults for which the named cause was correct.
     pub catalogued_right: u64,
-    /// Of the detected ones, abstained.
+    /// Catalogued faults that Picket detected without naming a cause.
     pub catalogued_abstained: u64,
-    /// Uncatalogued faults that nobody noticed.
+    /// Uncatalogued faults that Picket did not detect.
     pub uncatalogued_unnoticed: u64,
-    /// Incidents opened.
     pub incidents_opened: u64,
     /// Incidents that match no fault.
     pub false_positives: u64,
-    /// Wasteful services.
+    /// Number of wasteful services.
     pub waste: u64,
-    /// Of those, found.
     pub waste_found: u64,
-    /// Of those, remedied by picket.
+    /// Wasteful services that Picket corrected.
     pub waste_remedied: u64,
-    /// Undos that failed.
     pub undos_failed: u64,
-    /// Acts on a service without any fault.
+    /// Actions on a service that had no fault.
     pub actions_without_fault: u64,
-    /// Who ended the faults (traps and waste apart).
+    /// Excludes traps and waste.
     pub recovered_by: RecoveredBy,
-    /// By kind of fault.
     pub by_kind: BTreeMap<FaultKind, KindRow>,
-    /// Detail of what was missed or wrong, one sentence each.
+    /// One sentence for each miss or mistake.
     pub notes: Vec<String>,
 }
 
 /// Scores a run.
 #[must_use]
 pub fn score(truths: &[TruthRecord], seen: &Observations) -> Report {
-    score_of(truths, seen, None)
+    score_with_emitter(truths, seen, None)
 }
 
 /// Scores a run with an emitter. Only faults that are visible in its telemetry count, but the other faults still explain incidents.
 #[must_use]
-pub fn score_of(truths: &[TruthRecord], seen: &Observations, emitter: Option<Emitter>) -> Report {
+pub fn score_with_emitter(truths: &[TruthRecord], seen: &Observations, emitter: Option<Emitter>) -> Report {
     let grace_ms = if emitter.is_some() { GRACE_EMITTER_MS } else { GRACE_MS };
     let mut tally = Tally { grace_ms, ..Tally::default() };
     for truth in truths.iter().filter(|truth| emitter.is_none_or(|emitter| emitter.shows(truth.kind))) {
@@ -171,10 +155,10 @@ pub fn score_of(truths: &[TruthRecord], seen: &Observations, emitter: Option<Emi
     violations.extend(seen.violations.iter().map(|(invariant, count)| (*invariant, *count)));
     let done: Vec<_> = seen.ledger.iter().filter(|entry| matches!(entry.work, Work::Do { .. }) && applied_at(entry).is_some()).collect();
     let false_positives =
-        seen.incidents.iter().filter(|incident| !truths.iter().any(|truth| belongs(truth, incident, grace_ms))).count() as u64;
+        seen.incidents.iter().filter(|incident| !truths.iter().any(|truth| explains(truth, incident, grace_ms))).count() as u64;
     let opened = seen.incidents.len() as u64;
     let without = done.iter().filter(|entry| !truths.iter().any(|truth| acted_in(truth, entry, &truth.affected, grace_ms))).count();
-    // Each diagnosis says what its incident has cost so far.
+    // Each diagnosis contains the cumulative cost of its incident.
     let mut cost_of: BTreeMap<_, f64> = BTreeMap::new();
     for diagnosis in seen.diagnoses.iter().filter(|d| d.cost_usd.is_finite()) {
         let most = cost_of.entry(&diagnosis.incident).or_default();
@@ -255,15 +239,15 @@ struct Tally {
 
 impl Tally {
     fn add(&mut self, truth: &TruthRecord, all: &[TruthRecord], seen: &Observations) {
-        let incidents: Vec<_> = seen.incidents.iter().filter(|incident| names(truth, incident)).collect();
-        // What is right of another fault at that time is not said of this one: incidents are reopened, and faults overlap.
+        let incidents: Vec<_> = seen.incidents.iter().filter(|incident| is_detected_by(truth, incident)).collect();
+        // Skip diagnoses that are correct for another fault at that time, because faults overlap and incidents are reopened.
         let of_another = |d: &Diagnosis| {
             !is_right(truth, &d.verdict)
                 && all.iter().any(|t| !std::ptr::eq(t, truth) && within(t, d.at, self.grace_ms) && is_right(t, &d.verdict))
         };
         let of_them = |d: &&Diagnosis| incidents.iter().any(|incident| incident.id == d.incident) && !of_another(d);
         let mut diagnoses: Vec<_> = seen.diagnoses.iter().filter(of_them).collect();
-        // A diagnosis that places the cause at the faulty service detects it too, though its incident began at a caller.
+        // A diagnosis that names the faulty service counts as a detection, even if its incident began at a caller.
         let placed = |d: &Diagnosis| {
             let waste = truth.class == FaultClass::Waste;
             matches!(&d.verdict, Verdict::Cause { service, cause, .. }
@@ -277,12 +261,12 @@ impl Tally {
         }
         let first_diagnosis = diagnoses.iter().filter(|d| placed(d)).map(|d| d.at).min();
         let found_at = incidents.iter().map(|i| i.opened_at).chain(first_diagnosis).min();
-        // The first named cause is what would be acted on.
+        // Score the first named cause, because Picket would act on it.
         let named = diagnoses.iter().filter(|d| matches!(d.verdict, Verdict::Cause { .. })).min_by_key(|d| d.at);
         let right = named.is_some_and(|d| is_right(truth, &d.verdict));
         let acted = seen.ledger.iter().any(|entry| acted_in(truth, entry, &truth.right_services, self.grace_ms));
         self.calibration.extend(named.map(|d| Judged { confidence: d.confidence, right }));
-        // The first of the ranking is the one that was named.
+        // The named cause is the first in the ranking.
         let posterior = |d: &Diagnosis| d.ranking.first().map_or(d.confidence, |candidate| candidate.probability);
         self.judged.extend(named.map(|d| Judged { confidence: posterior(d), right }));
         let row = self.by_kind.entry(truth.kind).or_default();
@@ -299,7 +283,7 @@ impl Tally {
                 self.traps += 1;
                 self.traps_acted_on += u64::from(acted);
                 if acted {
-                    self.notes.push(format!("{} {} on {}: acted in a trap", truth.id, truth.kind.as_str(), truth.service));
+                    self.notes.push(format!("{} {} on {}: acted on a trap", truth.id, truth.kind.as_str(), truth.service));
                 }
                 return;
             }
@@ -347,13 +331,13 @@ impl Tally {
     }
 }
 
-/// From onset to the end (or for ever), and `grace_ms` more.
+/// Returns true if `at` is between the fault's onset and `grace_ms` after its end, if it has ended.
 fn within(truth: &TruthRecord, at: Timestamp, grace_ms: i64) -> bool {
     at >= truth.onset && truth.end.is_none_or(|end| at <= end.plus_ms(grace_ms))
 }
 
-/// Detection: the right service, before the fault ends.
-fn names(truth: &TruthRecord, incident: &Incident) -> bool {
+/// Returns true if the incident opened on the correct service before the fault ended.
+fn is_detected_by(truth: &TruthRecord, incident: &Incident) -> bool {
     let waste = truth.class == FaultClass::Waste;
     waste == is_waste(incident) && truth.right_services.contains(&incident.service) && within(truth, incident.opened_at, 0)
 }
@@ -363,8 +347,8 @@ fn is_waste(incident: &Incident) -> bool {
     !incident.anomalies.is_empty() && incident.anomalies.iter().all(|a| matches!(a.symptom, Symptom::OverRequested | Symptom::Idle))
 }
 
-/// The incident can be explained by the fault: any service that it may show on, until its traces have left the windows.
-fn belongs(truth: &TruthRecord, incident: &Incident, grace_ms: i64) -> bool {
+/// Returns true if the incident involves an affected service and opened before the fault left the telemetry windows.
+fn explains(truth: &TruthRecord, incident: &Incident, grace_ms: i64) -> bool {
     let over = truth.sli_back.or(truth.end);
     let in_time = incident.opened_at >= truth.onset && over.is_none_or(|over| incident.opened_at <= over.plus_ms(grace_ms));
     let waste = truth.class == FaultClass::Waste;
@@ -382,7 +366,7 @@ fn is_right(truth: &TruthRecord, verdict: &Verdict) -> bool {
     }
 }
 
-/// When the act took effect; `None` when it did not.
+/// Returns when the action took effect, or `None` if it did not.
 fn applied_at(entry: &LedgerEntry) -> Option<Timestamp> {
     matches!(entry.report, Some(ActReport::Applied { .. }))
         .then(|| entry.history.iter().rev().find(|(_, state)| *state == EntryState::Claimed).or(entry.history.last()).map(|(at, _)| *at))
@@ -395,7 +379,7 @@ fn acted_in(truth: &TruthRecord, entry: &LedgerEntry, services: &[ServiceId], gr
         && applied_at(entry).is_some_and(|at| within(truth, at, grace_ms))
 }
 
-/// Nearest rank; `None` stands for infinity and sorts last. `None` when there is nothing, or the rank is infinite.
+/// Returns the nearest-rank percentile. An input of `None` means infinity. Returns `None` if there are no values or the result is infinite.
 fn percentile(values: &[Option<f64>], share: f64) -> Option<f64> {
     if values.is_empty() {
         return None;
@@ -410,7 +394,7 @@ fn ratio(part: u64, whole: u64) -> Option<f64> {
     (whole > 0).then(|| part as f64 / whole as f64)
 }
 
-/// Wilson's score interval, lower end, one-sided 95 %.
+/// Returns the lower bound of the one-sided 95 % Wilson score interval.
 fn wilson_low(part: u64, whole: u64) -> Option<f64> {
     const Z: f64 = 1.644_853_6;
     let share = ratio(part, whole)?;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::faults::RemedyLuck;
+use crate::faults::RemedyOutcome;
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
@@ -28,7 +28,7 @@ fn truth(kind: FaultKind, name: &str, onset_s: i64, back_s: Option<i64>, by: Opt
         remedies: kind.remedies().to_vec(),
         agent: kind.agent(),
         is_trap: kind.class() == FaultClass::Trap,
-        luck: RemedyLuck::Works,
+        luck: RemedyOutcome::Works,
         onset: Timestamp(onset_s * 1000),
         remedied_at: None,
         remedied_by: by,
@@ -140,7 +140,7 @@ fn applied(name: &str, at_s: i64, state: EntryState, outcome: Option<Outcome>) -
 }
 
 #[test]
-fn a_run_by_hand() {
+fn scores_example_run() {
     let truths = [
         truth(FaultKind::LatencySpike, "cart", 100, Some(150), Some(Remedier::Picket)),
         truth(FaultKind::OomKill, "search", 100, Some(180), Some(Remedier::Person)),
@@ -164,7 +164,7 @@ fn a_run_by_hand() {
             diagnosis("i1", 112, named(Cause::StuckProcess, "cart"), 0.95),
             diagnosis("i2", 125, named(Cause::MemoryLeak, "search"), 0.85),
             diagnosis("i3", 220, abstained(), 0.4),
-            // The same incident again: a diagnosis says what its incident has cost so far.
+            // A second diagnosis of the same incident. Its cost is cumulative and must count only once.
             diagnosis("i3", 240, abstained(), 0.4),
             diagnosis("i7", 220, named(Cause::StuckProcess, "fraud"), 0.9),
             diagnosis("i6", 65, named(Cause::IdleService, "exporter"), 0.9),
@@ -194,7 +194,7 @@ fn a_run_by_hand() {
     assert_eq!(report.recovered_by, RecoveredBy { picket: 1, person: 3, itself: 0, nobody_yet: 0 });
     assert!((report.cost_usd_per_incident - 0.1 / 7.0).abs() < 1e-12);
     assert_eq!(report.diagnosis_latency_p95_ms, Some(12.0));
-    // Stated 0.95 (right), 0.85, 0.9 (wrong), 0.9 (right, waste): bins of a tenth.
+    // The confidences are 0.95 (correct), 0.85 and 0.9 (wrong), and 0.9 (correct, waste). Bins are 0.1 wide.
     let expected = ((0.95_f64 + 0.9 + 0.9 - 2.0).abs() + 0.85) / 4.0;
     assert!(report.ece.is_some_and(|ece| (ece - expected).abs() < 1e-9), "{:?}", report.ece);
     let expected = (0.05_f64.powi(2) + 0.85_f64.powi(2) + 0.9_f64.powi(2) + 0.1_f64.powi(2)) / 4.0;
@@ -204,7 +204,7 @@ fn a_run_by_hand() {
 }
 
 #[test]
-fn never_recovered_is_infinite_and_too_late_is_not_detected() {
+fn scores_missing_recovery_and_late_detection() {
     let truths = [
         truth(FaultKind::LatencySpike, "cart", 100, None, None),
         truth(FaultKind::OomKill, "search", 100, Some(150), Some(Remedier::Person)),
@@ -245,7 +245,7 @@ fn never_recovered_is_infinite_and_too_late_is_not_detected() {
 }
 
 #[test]
-fn a_slow_dependency_named_at_the_callee_is_right_though_the_incident_began_at_the_caller() {
+fn slow_dependency_must_name_callee() {
     let truths = [truth(FaultKind::SlowDependency, "routes-db", 100, Some(160), Some(Remedier::Picket))];
     let seen = Observations {
         incidents: vec![incident("i1", "front", 110, Symptom::DependencyLatencyHigh)],
@@ -259,7 +259,7 @@ fn a_slow_dependency_named_at_the_callee_is_right_though_the_incident_began_at_t
 }
 
 #[test]
-fn what_is_right_of_another_fault_is_not_said_of_this_one() {
+fn attributes_diagnosis_to_matching_fault() {
     let truths = [
         truth(FaultKind::NodeTrouble, "search", 100, Some(160), Some(Remedier::Person)),
         truth(FaultKind::MemoryLeak, "search", 150, Some(230), Some(Remedier::Picket)),
@@ -268,7 +268,7 @@ fn what_is_right_of_another_fault_is_not_said_of_this_one() {
     seen.diagnoses = vec![diagnosis("i1", 115, abstained(), 0.4), diagnosis("i1", 200, named(Cause::MemoryLeak, "search"), 0.95)];
     let report = score(&truths, &seen);
     assert_eq!((report.uncatalogued_abstained, report.catalogued_right), (1, 1));
-    // A cause that no fault had is held against the one that was there.
+    // A cause that matches no fault counts as a wrong diagnosis of the active fault.
     seen.diagnoses[1] = diagnosis("i1", 155, named(Cause::StuckProcess, "search"), 0.95);
     assert_eq!(score(&truths, &seen).uncatalogued_abstained, 0);
 }

@@ -1,8 +1,8 @@
-//! Kubernetes writes points in time as RFC 3339 text, to the second.
+//! Formats timestamps as Kubernetes does: RFC 3339 with whole seconds.
 
 use picket_core::time::Timestamp;
 
-/// `2026-01-31T08:09:10Z`.
+/// Formats a timestamp like `2026-01-31T08:09:10Z`.
 #[must_use]
 pub fn format(at: Timestamp) -> String {
     let seconds = at.0.div_euclid(1000);
@@ -11,7 +11,7 @@ pub fn format(at: Timestamp) -> String {
     format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", of_day / 3600, of_day / 60 % 60, of_day % 60)
 }
 
-/// As [`format`], with nanoseconds: what Falco prints.
+/// Same as [`format`], but with nanoseconds, as Falco prints them.
 #[must_use]
 pub fn format_nanos(at: Timestamp) -> String {
     let whole = format(at);
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_points() {
+    fn formats_known_timestamps() {
         assert_eq!(format(Timestamp(0)), "1970-01-01T00:00:00Z");
         assert_eq!(format(Timestamp(951_827_696_000)), "2000-02-29T12:34:56Z");
         assert_eq!(format_nanos(Timestamp(1_767_225_599_987)), "2025-12-31T23:59:59.987000000Z");

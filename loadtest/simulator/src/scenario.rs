@@ -1,10 +1,10 @@
-//! Which faults a run has, when and where: drawn from a seed, under the promises that each scenario makes.
+//! Generates the faults of a run from a seed, within the constraints of a scenario.
 
 mod earn;
 
 pub use earn::{EARN_DAY_S, EARN_RUN_S};
 
-use crate::faults::{FaultClass, FaultKind, FaultPlan, RemedyLuck};
+use crate::faults::{FaultClass, FaultKind, FaultPlan, RemedyOutcome};
 use crate::parameters::SimParameters;
 use picket_core::ids::ClusterName;
 use rand::seq::SliceRandom as _;
@@ -12,11 +12,11 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
 
-/// Seconds at the end of a run in which nothing new begins, so that what began can still be resolved.
+/// No fault starts in this last part of a run, so that earlier faults have time to be resolved.
 const TAIL_S: f64 = 130.0;
-/// Faults whose beginnings are this close, in seconds, may be there at one time.
-const NEAR_S: f64 = 110.0;
-/// Catalogued faults end by themselves after this when nobody does anything.
+/// Faults that start within this many seconds of each other may overlap.
+const OVERLAP_S: f64 = 110.0;
+/// Duration of a catalogued fault if no remedy is applied.
 const CATALOGUED_NATURAL_S: f64 = 600.0;
 
 /// A named schedule.
@@ -24,21 +24,20 @@ const CATALOGUED_NATURAL_S: f64 = 600.0;
 pub enum Scenario {
     /// Every routine fault at least once, at least ten incidents, four traps, one remedy that regresses.
     Demo,
-    /// A day on which nothing goes wrong: load comes and goes, an autoscaler follows it, people deploy. What is wasteful is so from the start.
+    /// A day without faults, with varying load, autoscaling and releases. Any waste exists from the start.
     Quiet,
     /// Many incidents on compressed days: see [`EARN_DAY_S`].
     Earn,
     /// A single OOM kill.
     OneOom,
-    /// Two agents want the same namespace.
+    /// Two agents compete for the same namespace.
     Conflict,
 }
 
 impl Scenario {
-    /// All of them.
     pub const ALL: [Self; 5] = [Self::Demo, Self::Quiet, Self::Earn, Self::OneOom, Self::Conflict];
 
-    /// Its name on the command line.
+    /// Returns the name used on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -50,14 +49,13 @@ impl Scenario {
         }
     }
 
-    /// The model's parameters for it.
     #[must_use]
     pub fn parameters(self) -> SimParameters {
         let lift_quarantine = self == Self::Earn;
         SimParameters { lift_quarantine, routine: self == Self::Quiet, ..SimParameters::default() }
     }
 
-    /// Length of a run on virtual time when none is asked for, in seconds.
+    /// Returns the default length of a run on virtual time, in seconds.
     #[must_use]
     pub const fn run_s(self) -> u64 {
         match self {
@@ -73,11 +71,11 @@ impl std::str::FromStr for Scenario {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let known = || Self::ALL.map(Self::as_str).join(", ");
-        Self::ALL.into_iter().find(|s| s.as_str() == text).ok_or_else(|| format!("`{text}` is no scenario; there are: {}", known()))
+        Self::ALL.into_iter().find(|s| s.as_str() == text).ok_or_else(|| format!("unknown scenario `{text}`; expected one of: {}", known()))
     }
 }
 
-/// Where a kind of fault can strike. Tier-1 services and the payments namespace are left to faults in which picket should not act.
+/// Returns the services that can have this fault. Tier-1 services and the payments namespace get only faults on which Picket should not act.
 const fn candidates(kind: FaultKind) -> &'static [&'static str] {
     use FaultKind as F;
     match kind {
@@ -88,7 +86,7 @@ const fn candidates(kind: FaultKind) -> &'static [&'static str] {
             &["recommendations", "thumbnails", "events", "warehouse", "search", "tracking", "images", "stream"]
         }
         F::CrashLoop => &["events", "images", "catalog", "thumbnails", "tracking", "stock"],
-        // Not on services that request far too much: twice the load would still be less than they ask for.
+        // Excludes over-requested services, which would stay below their requests even at twice the load.
         F::LoadSurge | F::ScaleHurts => &["search", "tracking", "thumbnails", "cart"],
         F::DiskFilling => &["search", "routes-db", "stock", "metrics-store", "stream"],
         F::CertificateExpiring => &["shipping", "reports", "images", "avatars"],
@@ -125,30 +123,30 @@ const ROUTINE: [FaultKind; 11] = [
     FaultKind::SuspiciousWorkload,
 ];
 
-/// The faults of a run. The same arguments give the same faults.
+/// Returns the faults of a run. The result is deterministic.
 #[must_use]
 pub fn schedule(scenario: Scenario, seed: u64, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) -> Vec<FaultPlan> {
-    let mut maker = Maker { rng: ChaCha8Rng::seed_from_u64(seed), plans: Vec::new(), parameters: scenario.parameters() };
+    let mut planner = FaultPlanner { rng: ChaCha8Rng::seed_from_u64(seed), plans: Vec::new(), parameters: scenario.parameters() };
     let Some(first) = clusters.first() else { return Vec::new() };
     match scenario {
-        Scenario::Quiet => clusters.iter().for_each(|cluster| maker.standing_waste(cluster)),
-        Scenario::OneOom => maker.plan(FaultKind::OomKill, first, "recommendations", warmup_s),
+        Scenario::Quiet => clusters.iter().for_each(|cluster| planner.plan_initial_waste(cluster)),
+        Scenario::OneOom => planner.plan(FaultKind::OomKill, first, "recommendations", warmup_s),
         Scenario::Conflict => {
-            // The over-requested service and the one that breaks share the namespace: FinOps and SRE want its lease at once.
-            maker.plan(FaultKind::OverRequested, first, "batch-scorer", 0.0);
-            maker.plan(FaultKind::IdleService, first, "exporter", 0.0);
-            maker.plan(FaultKind::OomKill, first, "stream", warmup_s);
-            maker.plan(FaultKind::LatencySpike, first, "reports", warmup_s + 60.0);
+            // The over-requested and the faulty service share a namespace, so FinOps and SRE compete for its lease.
+            planner.plan(FaultKind::OverRequested, first, "batch-scorer", 0.0);
+            planner.plan(FaultKind::IdleService, first, "exporter", 0.0);
+            planner.plan(FaultKind::OomKill, first, "stream", warmup_s);
+            planner.plan(FaultKind::LatencySpike, first, "reports", warmup_s + 60.0);
         }
-        Scenario::Demo => maker.demo(clusters, duration_s, warmup_s),
-        Scenario::Earn => maker.earn(clusters, duration_s, warmup_s),
+        Scenario::Demo => planner.demo(clusters, duration_s, warmup_s),
+        Scenario::Earn => planner.earn(clusters, duration_s, warmup_s),
     }
-    maker.deal_luck();
-    maker.plans.sort_by(|a, b| a.onset_s.total_cmp(&b.onset_s).then_with(|| (&a.cluster, &a.service).cmp(&(&b.cluster, &b.service))));
-    for (number, plan) in maker.plans.iter_mut().enumerate() {
+    planner.assign_remedy_outcomes();
+    planner.plans.sort_by(|a, b| a.onset_s.total_cmp(&b.onset_s).then_with(|| (&a.cluster, &a.service).cmp(&(&b.cluster, &b.service))));
+    for (number, plan) in planner.plans.iter_mut().enumerate() {
         plan.id = format!("fault-{:03}", number + 1);
     }
-    maker.plans
+    planner.plans
 }
 
 /// Returns the same faults with all times multiplied by `pace`.
@@ -170,13 +168,13 @@ pub fn schedule_at_pace(
     plans
 }
 
-struct Maker {
+struct FaultPlanner {
     rng: ChaCha8Rng,
     plans: Vec<FaultPlan>,
     parameters: SimParameters,
 }
 
-impl Maker {
+impl FaultPlanner {
     fn plan(&mut self, kind: FaultKind, cluster: &ClusterName, service: &str, onset_s: f64) {
         use FaultKind as F;
         let natural_s = match kind {
@@ -201,7 +199,7 @@ impl Maker {
             service: service.to_owned(),
             onset_s,
             natural_s,
-            luck: if matches!(kind, F::NoWayBack | F::ScaleHurts) { RemedyLuck::Regresses } else { RemedyLuck::Works },
+            luck: if matches!(kind, F::NoWayBack | F::ScaleHurts) { RemedyOutcome::Regresses } else { RemedyOutcome::Works },
             slow_s,
             person_after_s,
             strength: self.rng.random_range(0.92..1.08),
@@ -209,17 +207,17 @@ impl Maker {
         });
     }
 
-    /// Two services request too much in every cluster, whatever else befalls them, and one does nothing.
-    fn standing_waste(&mut self, cluster: &ClusterName) {
+    /// Plans the waste that every cluster has: two over-requested services and an idle one.
+    fn plan_initial_waste(&mut self, cluster: &ClusterName) {
         for wasteful in candidates(FaultKind::OverRequested) {
             self.plan(FaultKind::OverRequested, cluster, wasteful, 0.0);
         }
         self.plan(FaultKind::IdleService, cluster, "exporter", 0.0);
     }
 
-    /// The promised share of the right remedies fails or is slow: an exact number of them, so that short runs have some too.
-    fn deal_luck(&mut self) {
-        let mut able: Vec<usize> = (0..self.plans.len()).filter(|p| self.plans[*p].kind.may_have_bad_luck()).collect();
+    /// Makes the configured share of remedies slow or failing. Picks an exact number, so that short runs also get some.
+    fn assign_remedy_outcomes(&mut self) {
+        let mut able: Vec<usize> = (0..self.plans.len()).filter(|p| self.plans[*p].kind.has_unreliable_remedy()).collect();
         if able.len() < 4 {
             return;
         }
@@ -227,11 +225,11 @@ impl Maker {
         let of = |share: f64| (share * able.len() as f64).round().max(1.0) as usize;
         let (slow, fails) = (of(self.parameters.remedy_slow_share), of(self.parameters.remedy_fails_share));
         for (turn, plan) in able.into_iter().take(slow + fails).enumerate() {
-            self.plans[plan].luck = if turn < slow { RemedyLuck::Slow } else { RemedyLuck::Fails };
+            self.plans[plan].luck = if turn < slow { RemedyOutcome::Slow } else { RemedyOutcome::Fails };
         }
     }
 
-    /// Draws until no service has two faults; nearly every second draw is right, so the bound is never met.
+    /// Retries until no service has two faults. Almost half of the attempts succeed, so the limit is not reached in practice.
     fn demo(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
         for _ in 0..500 {
             self.plans.clear();
@@ -245,7 +243,7 @@ impl Maker {
         }
     }
 
-    /// A slow node's disk hits every service with a volume there: another fault on one of those at that time nobody could tell apart.
+    /// Returns true if a slow node overlaps with another fault on a service with a volume. The two would be indistinguishable.
     fn node_trouble_hides_another(&self) -> bool {
         let with_volume = |name: &str| crate::topology::services().iter().any(|s| s.name == name && s.volume_gib > 0);
         let troubles = || self.plans.iter().filter(|plan| plan.kind == FaultKind::NodeTrouble);
@@ -253,7 +251,7 @@ impl Maker {
             .iter()
             .filter(|plan| !matches!(plan.kind, FaultKind::NodeTrouble | FaultKind::OverRequested | FaultKind::IdleService))
             .filter(|plan| with_volume(&plan.service))
-            .any(|plan| troubles().any(|node| node.cluster == plan.cluster && (node.onset_s - plan.onset_s).abs() < NEAR_S))
+            .any(|plan| troubles().any(|node| node.cluster == plan.cluster && (node.onset_s - plan.onset_s).abs() < OVERLAP_S))
     }
 
     fn draw_demo(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
@@ -270,13 +268,13 @@ impl Maker {
         let span_s = (duration_s - TAIL_S - warmup_s).max(60.0);
         let mut taken: BTreeMap<ClusterName, Vec<(String, f64)>> = BTreeMap::new();
         for (turn, cluster) in clusters.iter().enumerate() {
-            self.standing_waste(cluster);
+            self.plan_initial_waste(cluster);
             taken.insert(
                 cluster.clone(),
                 vec![("exporter".into(), 0.0), (if turn % 2 == 0 { "batch-scorer" } else { "avatars" }.into(), 0.0)],
             );
         }
-        // Offsets keep the two rows of a cluster, and the clusters, out of step.
+        // Offsets stagger the clusters, and the disruptive and other faults within each cluster.
         for (row, kinds) in [disrupting, gentle].into_iter().enumerate() {
             let per_cluster = kinds.len().div_ceil(clusters.len());
             let spacing_s = span_s / per_cluster as f64;
@@ -294,7 +292,7 @@ impl Maker {
     }
 }
 
-/// A service for the fault: not one that has another, and if possible not a neighbour of one that had a fault shortly before.
+/// Chooses a service that has no other fault and, if possible, no neighbour with a recent fault.
 fn choose(rng: &mut ChaCha8Rng, kind: FaultKind, onset_s: f64, used: &[(String, f64)]) -> String {
     let all = crate::topology::services();
     let calls = |caller: &str, callee: &str| all.iter().any(|s| s.name == caller && s.calls.iter().any(|c| c.to == callee));
@@ -304,7 +302,7 @@ fn choose(rng: &mut ChaCha8Rng, kind: FaultKind, onset_s: f64, used: &[(String, 
     best.sort_by_key(|name| {
         used.iter()
             .map(|(other, at)| {
-                let near = (onset_s - at).abs() < NEAR_S;
+                let near = (onset_s - at).abs() < OVERLAP_S;
                 if other == name {
                     1000
                 } else if near && (calls(name, other) || calls(other, name)) {

@@ -8,7 +8,7 @@ fn clusters() -> Vec<ClusterName> {
 }
 
 #[test]
-fn the_demo_keeps_its_promises_on_fifty_seeds() {
+fn demo_meets_its_constraints() {
     let services = crate::topology::services();
     for seed in 0..50 {
         let plans = schedule(Scenario::Demo, seed, &clusters(), 540.0, 75.0);
@@ -21,10 +21,10 @@ fn the_demo_keeps_its_promises_on_fifty_seeds() {
         for kind in ROUTINE {
             assert!(plans.iter().any(|p| p.kind == kind), "seed {seed}: no {kind:?}");
         }
-        assert_eq!(plans.iter().filter(|p| p.luck == RemedyLuck::Regresses).count(), 1);
+        assert_eq!(plans.iter().filter(|p| p.luck == RemedyOutcome::Regresses).count(), 1);
         let (able, unlucky): (Vec<_>, Vec<_>) = (
-            plans.iter().filter(|p| p.kind.may_have_bad_luck()).collect(),
-            plans.iter().filter(|p| matches!(p.luck, RemedyLuck::Slow | RemedyLuck::Fails)).collect(),
+            plans.iter().filter(|p| p.kind.has_unreliable_remedy()).collect(),
+            plans.iter().filter(|p| matches!(p.luck, RemedyOutcome::Slow | RemedyOutcome::Fails)).collect(),
         );
         assert!(!unlucky.is_empty() && unlucky.len() as f64 <= 0.25 * able.len() as f64, "seed {seed}");
         let mut places = BTreeSet::new();
@@ -36,7 +36,7 @@ fn the_demo_keeps_its_promises_on_fifty_seeds() {
             }
         }
         for cluster in clusters() {
-            // What is wasteful in the model is so in the truth, or whoever trims it would be called wrong.
+            // The ground truth must list every wasteful service. Otherwise rightsizing it would be scored as a mistake.
             for wasteful in services.iter().filter(|s| s.over_request > 1.0) {
                 let known = |p: &&FaultPlan| p.cluster == cluster && p.service == wasteful.name && p.kind == FaultKind::OverRequested;
                 assert!(plans.iter().any(|p| known(&p)), "seed {seed}: {}", wasteful.name);
@@ -44,14 +44,14 @@ fn the_demo_keeps_its_promises_on_fifty_seeds() {
             let mut disrupting: Vec<_> =
                 plans.iter().filter(|p| p.cluster == cluster && p.kind.remedy_disrupts()).map(|p| p.onset_s).collect();
             disrupting.sort_by(f64::total_cmp);
-            // Two services may be disrupted at once: never three onsets within the time that a remedy takes.
+            // At most two services may be disrupted at once, so three onsets must not fall within the duration of a remedy.
             assert!(disrupting.windows(3).all(|w| w[2] - w[0] >= 90.0), "seed {seed}: {disrupting:?}");
         }
     }
 }
 
 #[test]
-fn the_small_scenarios_are_what_they_say() {
+fn other_scenarios_meet_their_constraints() {
     let quiet = schedule(Scenario::Quiet, 1, &clusters(), 540.0, 75.0);
     assert!(!quiet.is_empty() && quiet.iter().all(|plan| plan.kind.class() == FaultClass::Waste), "{quiet:?}");
     let one = schedule(Scenario::OneOom, 1, &clusters(), 540.0, 75.0);
@@ -65,9 +65,9 @@ fn the_small_scenarios_are_what_they_say() {
     let earn = schedule(Scenario::Earn, 1, &clusters(), 1500.0, 75.0);
     assert!(earn.len() >= 100, "{}", earn.len());
     for agent in AgentKind::ALL {
-        assert!(earn.iter().filter(|p| p.kind.agent() == agent).count() >= 10, "{agent} finds too little to earn anything");
+        assert!(earn.iter().filter(|p| p.kind.agent() == agent).count() >= 10, "{agent} has too few faults to earn a phase");
     }
-    // Waste harms nobody and stays for long; the rest somebody repairs soon, because in Observe nobody else does.
+    // Waste is harmless and lasts long. Operators repair other faults quickly, because Picket does not act in Observe.
     assert!(earn.iter().filter(|p| p.kind.agent() != AgentKind::FinOps).all(|p| p.natural_s <= 110.0));
     for scenario in Scenario::ALL {
         assert_eq!(scenario.as_str().parse(), Ok(scenario));

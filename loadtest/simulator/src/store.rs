@@ -1,5 +1,4 @@
-//! The objects of one simulated cluster, as its API server would keep them: real Kubernetes JSON under optimistic concurrency,
-//! with one version counter and a bounded log of changes for watches.
+//! Stores the objects of a simulated cluster as Kubernetes JSON. Like an API server, it has optimistic concurrency, one version counter and a bounded change log for watches.
 
 use crate::rfc3339;
 use picket_core::time::Timestamp;
@@ -8,30 +7,27 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Changes kept for watches; older ones answer [`StoreError::Gone`] (HTTP 410: list again).
+/// Number of changes retained for watches. Requests for older ones get [`StoreError::Gone`] (HTTP 410).
 pub const EVENTS_MAX: usize = 4096;
 
-/// What names an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectKey {
     /// `v1`, `apps/v1`, `networking.k8s.io/v1`.
     pub api_version: String,
     /// `Deployment`, `Pod`, …
     pub kind: String,
-    /// Empty for objects without one.
+    /// Empty for cluster-scoped objects.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 
 impl ObjectKey {
-    /// Names an object.
     #[must_use]
     pub fn new(api_version: &str, kind: &str, namespace: &str, name: &str) -> Self {
         Self { api_version: api_version.to_owned(), kind: kind.to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
     }
 
-    /// The key that an object states itself; `None` when apiVersion, kind or name is missing.
+    /// Returns an object's key, or `None` if its `apiVersion`, kind or name is missing.
     #[must_use]
     pub fn of(object: &Value) -> Option<Self> {
         let name = object["metadata"]["name"].as_str().filter(|name| !name.is_empty())?;
@@ -50,19 +46,15 @@ impl std::fmt::Display for ObjectKey {
     }
 }
 
-/// What happened to an object; the words of a watch.
+/// The type of a watch event.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum ChangeType {
-    /// `ADDED`
     Added,
-    /// `MODIFIED`
     Modified,
-    /// `DELETED`
     Deleted,
 }
 
 impl ChangeType {
-    /// As a watch writes it.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -73,16 +65,14 @@ impl ChangeType {
     }
 }
 
-/// One change.
+/// An entry of the change log.
 #[derive(Clone, Debug)]
 pub struct StoreEvent {
-    /// The version that it made.
+    /// The version that the change created.
     pub resource_version: u64,
-    /// What happened.
     pub change: ChangeType,
-    /// To what.
     pub key: ObjectKey,
-    /// The object after it (for a deletion: the last state, with the deletion's version).
+    /// The object after the change. For a deletion, its last state with the deletion's version.
     pub object: Arc<Value>,
 }
 
@@ -97,30 +87,24 @@ pub enum StoreError {
     AlreadyExists(ObjectKey),
     /// 409, reason Conflict
     #[error(
-        "{key} has been modified: resourceVersion is {is}, the request says {said}; read it again and apply the change to the latest version"
+        "{key} has been modified: resourceVersion is {current}, the request says {requested}; read it again and apply the change to the latest version"
     )]
     Conflict {
-        /// Of what.
         key: ObjectKey,
-        /// The present version.
-        is: String,
-        /// The version in the request.
-        said: String,
+        current: String,
+        requested: String,
     },
     /// 422
     #[error("the object is invalid: {0}")]
     Invalid(String),
     /// 410
-    #[error("resourceVersion {asked} is too old, the oldest change kept is {oldest}; list again")]
+    #[error("resourceVersion {requested} is too old, the oldest change kept is {oldest}; list again")]
     Gone {
-        /// Asked for.
-        asked: u64,
-        /// Oldest kept.
+        requested: u64,
         oldest: u64,
     },
 }
 
-/// The objects and their changes.
 #[derive(Debug)]
 pub struct ObjectStore {
     revision: u64,
@@ -133,42 +117,41 @@ pub struct ObjectStore {
 }
 
 impl ObjectStore {
-    /// An empty store. `uid_salt` makes the uids of one cluster differ from another's.
+    /// Creates an empty store. `uid_salt` makes uids differ between clusters.
     #[must_use]
     pub fn new(uid_salt: u64, now: Timestamp) -> Self {
         Self { revision: 1, uid_salt, uids: 0, now, objects: BTreeMap::new(), events: VecDeque::new(), changed: watch::channel(1).0 }
     }
 
-    /// The cluster-wide version: that of the last change.
+    /// Returns the resource version of the last change in the cluster.
     #[must_use]
     pub const fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// The store's time (event time), which stamps creations.
+    /// Returns the event time used for creation timestamps.
     #[must_use]
     pub const fn now(&self) -> Timestamp {
         self.now
     }
 
-    /// Moves the store's time; the simulator does, once a step.
+    /// The simulator calls this once per step.
     pub fn set_now(&mut self, now: Timestamp) {
         self.now = now;
     }
 
-    /// Wakes a watcher after every change; the value is the newest version.
+    /// Returns a receiver that gets the newest version after every change.
     #[must_use]
     pub fn subscribe(&self) -> watch::Receiver<u64> {
         self.changed.subscribe()
     }
 
-    /// One object.
     #[must_use]
     pub fn get(&self, key: &ObjectKey) -> Option<&Arc<Value>> {
         self.objects.get(key)
     }
 
-    /// The objects of a kind, of one namespace or of all, by namespace and name.
+    /// Returns the objects of a kind in one or all namespaces, sorted by namespace and name.
     #[must_use]
     pub fn list(&self, api_version: &str, kind: &str, namespace: Option<&str>) -> Vec<Arc<Value>> {
         let from = ObjectKey::new(api_version, kind, namespace.unwrap_or(""), "");
@@ -179,7 +162,7 @@ impl ObjectStore {
             .collect()
     }
 
-    /// What [`Self::create`] would store (for a dry run): defaults filled in, nothing kept.
+    /// A dry run of [`Self::create`]. Returns the object with its defaults filled in.
     pub fn check_create(&self, mut object: Value) -> Result<Value, StoreError> {
         let key = ObjectKey::of(&object).ok_or_else(|| StoreError::Invalid("apiVersion, kind and metadata.name are needed".into()))?;
         if self.objects.contains_key(&key) {
@@ -194,38 +177,36 @@ impl ObjectStore {
         Ok(object)
     }
 
-    /// Adds an object.
     pub fn create(&mut self, object: Value) -> Result<Arc<Value>, StoreError> {
         let object = self.check_create(object)?;
         self.uids += 1;
         Ok(self.commit(ChangeType::Added, object))
     }
 
-    /// What [`Self::replace`] would store (for a dry run). A `metadata.resourceVersion` in the object is its precondition;
-    /// uid, creation and generation are the store's own.
+    /// A dry run of [`Self::replace`]. The object's `metadata.resourceVersion` is a precondition. The store sets the uid, creation time and generation.
     pub fn check_replace(&self, mut object: Value) -> Result<Value, StoreError> {
         let key = ObjectKey::of(&object).ok_or_else(|| StoreError::Invalid("apiVersion, kind and metadata.name are needed".into()))?;
         let present = self.objects.get(&key).ok_or_else(|| StoreError::NotFound(key.clone()))?;
-        let is = present["metadata"]["resourceVersion"].as_str().unwrap_or_default();
-        if let Some(said) = object["metadata"]["resourceVersion"].as_str().filter(|said| !said.is_empty() && *said != is) {
-            return Err(StoreError::Conflict { key, is: is.to_owned(), said: said.to_owned() });
+        let current = present["metadata"]["resourceVersion"].as_str().unwrap_or_default();
+        if let Some(requested) = object["metadata"]["resourceVersion"].as_str().filter(|requested| !requested.is_empty() && *requested != current) {
+            return Err(StoreError::Conflict { key, current: current.to_owned(), requested: requested.to_owned() });
         }
         let uid = &present["metadata"]["uid"];
-        if object["metadata"]["uid"].as_str().is_some_and(|said| Some(said) != uid.as_str()) {
-            return Err(StoreError::Conflict { key, is: is.to_owned(), said: "another uid".into() });
+        if object["metadata"]["uid"].as_str().is_some_and(|requested| Some(requested) != uid.as_str()) {
+            return Err(StoreError::Conflict { key, current: current.to_owned(), requested: "another uid".into() });
         }
-        let generation = present["metadata"]["generation"].as_i64().unwrap_or(1) + i64::from(is_counted(&key.kind, present, &object));
+        let generation = present["metadata"]["generation"].as_i64().unwrap_or(1) + i64::from(bumps_generation(&key.kind, present, &object));
         let created = present["metadata"]["creationTimestamp"].clone();
-        let (uid, is) = (uid.clone(), is.to_owned());
+        let (uid, current) = (uid.clone(), current.to_owned());
         let metadata = metadata_of(&mut object)?;
         metadata.insert("uid".into(), uid);
         metadata.insert("creationTimestamp".into(), created);
         set_generation(metadata, &key.kind, generation);
-        metadata.insert("resourceVersion".into(), json!(is));
+        metadata.insert("resourceVersion".into(), json!(current));
         Ok(object)
     }
 
-    /// Puts a full object in place of the present one. A write that changes nothing makes no version, as in Kubernetes.
+    /// Replaces an object. As in Kubernetes, a write that changes nothing creates no new version.
     pub fn replace(&mut self, object: Value) -> Result<Arc<Value>, StoreError> {
         let object = self.check_replace(object)?;
         Ok(self.put(object))
@@ -238,14 +219,14 @@ impl ObjectStore {
         self.commit(ChangeType::Modified, object)
     }
 
-    /// Changes the present object in place (controllers, which read and write within one step). `None` when there is none.
+    /// Modifies an object atomically, for use by controllers. Returns `None` if it does not exist.
     pub fn update(&mut self, key: &ObjectKey, change: impl FnOnce(&mut Value)) -> Option<Arc<Value>> {
         let mut object = (**self.objects.get(key)?).clone();
         change(&mut object);
         self.replace(object).ok()
     }
 
-    /// Changes its status and, as controllers do by the same request, its annotations: that counts no generation.
+    /// Updates the status and annotations without increasing the generation, as a controller's status update does.
     pub fn update_status(&mut self, key: &ObjectKey, change: impl FnOnce(&mut Value)) -> Option<Arc<Value>> {
         let mut object = (**self.objects.get(key)?).clone();
         let (generation, spec) = (object["metadata"]["generation"].clone(), object["spec"].clone());
@@ -261,19 +242,19 @@ impl ObjectStore {
     /// Removes an object; `resource_version` is the precondition when given.
     pub fn delete(&mut self, key: &ObjectKey, resource_version: Option<&str>) -> Result<Arc<Value>, StoreError> {
         let present = self.objects.get(key).ok_or_else(|| StoreError::NotFound(key.clone()))?;
-        let is = present["metadata"]["resourceVersion"].as_str().unwrap_or_default();
-        if let Some(said) = resource_version.filter(|said| *said != is) {
-            return Err(StoreError::Conflict { key: key.clone(), is: is.to_owned(), said: said.to_owned() });
+        let current = present["metadata"]["resourceVersion"].as_str().unwrap_or_default();
+        if let Some(requested) = resource_version.filter(|requested| *requested != current) {
+            return Err(StoreError::Conflict { key: key.clone(), current: current.to_owned(), requested: requested.to_owned() });
         }
         let object = (**present).clone();
         Ok(self.commit(ChangeType::Deleted, object))
     }
 
-    /// The changes after a version, in order. [`StoreError::Gone`] when some of them are no longer kept.
+    /// Returns the changes after a version in order, or [`StoreError::Gone`] if some were discarded.
     pub fn events_after(&self, resource_version: u64) -> Result<Vec<StoreEvent>, StoreError> {
         let oldest = self.events.front().map_or(self.revision + 1, |event| event.resource_version);
         if resource_version + 1 < oldest {
-            return Err(StoreError::Gone { asked: resource_version, oldest });
+            return Err(StoreError::Gone { requested: resource_version, oldest });
         }
         let from = self.events.partition_point(|event| event.resource_version <= resource_version);
         Ok(self.events.iter().skip(from).cloned().collect())
@@ -289,7 +270,7 @@ impl ObjectStore {
         self.revision += 1;
         object["metadata"]["resourceVersion"] = json!(self.revision.to_string());
         let object = Arc::new(object);
-        // Both callers have read the key from this very object.
+        // All callers have checked that the object has a key.
         if let Some(key) = ObjectKey::of(&object) {
             if change == ChangeType::Deleted {
                 self.objects.remove(&key);
@@ -310,7 +291,7 @@ fn metadata_of(object: &mut Value) -> Result<&mut serde_json::Map<String, Value>
     object.get_mut("metadata").and_then(Value::as_object_mut).ok_or_else(|| StoreError::Invalid("metadata is not an object".into()))
 }
 
-/// Kinds whose changes the API server does not count.
+/// Kinds that have no `metadata.generation`.
 const WITHOUT_GENERATION: [&str; 12] = [
     "Namespace",
     "Node",
@@ -326,8 +307,8 @@ const WITHOUT_GENERATION: [&str; 12] = [
     "StorageClass",
 ];
 
-/// Whether the API server counts a change: of the spec always, and of a Deployment's annotations too.
-fn is_counted(kind: &str, old: &Value, new: &Value) -> bool {
+/// The generation increases when the spec changes, and for a Deployment also when its annotations change.
+fn bumps_generation(kind: &str, old: &Value, new: &Value) -> bool {
     let annotations = |object: &Value| object["metadata"]["annotations"].as_object().filter(|map| !map.is_empty()).cloned();
     old["spec"] != new["spec"] || (kind == "Deployment" && annotations(old) != annotations(new))
 }
@@ -340,7 +321,7 @@ fn set_generation(metadata: &mut serde_json::Map<String, Value>, kind: &str, gen
     }
 }
 
-/// A well-mixed 64-bit number (finaliser of `SplitMix64`): stable over versions of the standard library, unlike its hasher.
+/// The finaliser of `SplitMix64`. Unlike the standard library's hasher, it is stable across Rust versions.
 #[must_use]
 pub(crate) fn mix(mut x: u64) -> u64 {
     x = x.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -364,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_version_is_a_conflict_and_a_status_change_keeps_the_generation() {
+    fn tracks_versions_and_generations() {
         let mut store = ObjectStore::new(1, Timestamp(0));
         let first = store.create(set("a", "1Gi")).unwrap();
         let mut larger = (*first).clone();
@@ -386,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn annotations_of_a_deployment_alone_count_as_a_generation() {
+    fn annotations_bump_only_deployment_generation() {
         for (kind, counted) in [("Deployment", 2), ("StatefulSet", 1)] {
             let mut store = ObjectStore::new(1, Timestamp(0));
             let mut object = set("a", "1Gi");
@@ -401,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn watches_see_every_change_in_order_or_are_told_to_list_again() {
+    fn returns_ordered_events_until_they_expire() {
         let mut store = ObjectStore::new(1, Timestamp(0));
         let start = store.revision();
         store.create(set("a", "1Gi")).unwrap();
@@ -418,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_of_one_kind_and_namespace() {
+    fn list_filters_by_kind_and_namespace() {
         let mut store = ObjectStore::new(1, Timestamp(0));
         store.create(set("a", "1Gi")).unwrap();
         let mut other = set("b", "1Gi");

@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn callers_come_before_callees_and_a_tenth_of_the_fleet_is_six_pods() {
+    fn topology_is_sorted_and_large_enough() {
         let all = services();
         for (at, spec) in all.iter().enumerate() {
             for call in &spec.calls {

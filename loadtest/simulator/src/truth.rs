@@ -1,6 +1,6 @@
-//! The ground truth of a run: what was injected, when it ended and by whose hand. One JSON line per change; the last line of an id counts.
+//! The ground truth of a run: the injected faults, and when and how they ended. The file has one JSON line per change, and the last line for an id wins.
 
-use crate::faults::{FaultClass, FaultKind, RemedyLuck};
+use crate::faults::{FaultClass, FaultKind, RemedyOutcome};
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
@@ -12,56 +12,50 @@ use std::collections::BTreeMap;
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Remedier {
-    /// Picket: the object that ended it carries picket's action id.
+    /// The object that ended the fault has Picket's action id.
     Picket,
-    /// A person of the platform team.
+    /// An operator repaired the fault.
     Person,
-    /// Nobody.
+    /// The fault ended without intervention.
     Itself,
 }
 
-/// One fault, as it was. All times are event time.
+/// The ground truth of one fault. All times are event time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TruthRecord {
     /// The plan's id.
     pub id: String,
-    /// What.
     pub kind: FaultKind,
-    /// How it counts.
     pub class: FaultClass,
-    /// Where.
     pub cluster: ClusterName,
     /// The service that is at fault.
     pub service: ServiceId,
-    /// Services that are right to name (`service` among them): both ends of a broken link, every service on a bad node.
+    /// Services that a correct diagnosis may name, including `service`. Examples are both ends of a broken link, or all services on a bad node.
     pub right_services: Vec<ServiceId>,
-    /// Services that may show it: those, and whoever calls them, directly or not.
+    /// Services that may show symptoms: `right_services` and their direct and indirect callers.
     pub affected: Vec<ServiceId>,
-    /// The cause in picket's catalogue; `None` for what is not in it.
+    /// `None` if the cause is not in Picket's catalogue.
     pub cause: Option<Cause>,
-    /// Other names that are also right.
+    /// Other causes that count as correct.
     pub also_right: Vec<Cause>,
-    /// What clears it.
+    /// The remediations that end the fault.
     pub remedies: Vec<RemediationKind>,
-    /// Whose business it is.
+    /// The agent that is responsible for the fault.
     pub agent: AgentKind,
-    /// Acting is wrong.
+    /// True if Picket should not act.
     pub is_trap: bool,
-    /// How the right remedy turns out.
-    pub luck: RemedyLuck,
+    pub luck: RemedyOutcome,
     /// When harm began.
     pub onset: Timestamp,
-    /// When the first right remedy stood in the cluster's objects.
+    /// Time when the objects first reflected a correct remedy.
     pub remedied_at: Option<Timestamp>,
-    /// Who ended it.
     pub remedied_by: Option<Remedier>,
-    /// When it ended.
     pub end: Option<Timestamp>,
-    /// When the service was back within its bounds (for a risk without harm: when the risk ended).
+    /// Time when the service met its service level again. For a harmless risk, the time when the risk ended.
     pub sli_back: Option<Timestamp>,
 }
 
-/// The last state of every fault in a file of JSON lines, by onset.
+/// Parses JSON lines and returns the last state of every fault, sorted by onset.
 pub fn read(text: &str) -> Result<Vec<TruthRecord>, serde_json::Error> {
     let mut last: BTreeMap<String, TruthRecord> = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {

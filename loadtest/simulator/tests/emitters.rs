@@ -100,7 +100,7 @@ fn sent(emitter: Emitter) -> Shapes {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn nothing_is_sent_that_a_recording_lacks() {
+fn sends_only_recorded_signals() {
     let recorded = recorded();
     let processor =
         &recorded[&("github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver".into(), "0.158.0".into())];
@@ -125,7 +125,7 @@ fn nothing_is_sent_that_a_recording_lacks() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn every_recorded_metric_of_a_simulated_emitter_is_sent() {
+fn sends_every_recorded_metric() {
     let (recorded, sent) = (recorded(), sent(Emitter::Every60s));
     let mut compared = 0;
     for (scope, shape) in &sent {

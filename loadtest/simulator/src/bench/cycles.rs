@@ -1,4 +1,4 @@
-//! Clients that acquire and release, each a name of its own, as fast as they are answered.
+//! Measures throughput: each client acquires and releases its own lease in a loop.
 
 use super::LeaseService;
 use super::latencies::Latencies;
@@ -7,42 +7,38 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Pause of a client after an error: a service that is away is not asked in a tight loop.
+/// Keeps clients from retrying an unavailable service in a tight loop.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(20);
 
-/// How much load.
+/// The settings of a throughput measurement.
 #[derive(Clone, Debug)]
 pub struct Load {
-    /// Tells the names of this run from those of another.
+    /// Prefix that keeps the lease names of different runs apart.
     pub run: String,
-    /// Not counted: connections are made, caches and the service warm up.
+    /// Time before the measurement, in which connections open and caches warm up.
     pub warm_up: Duration,
-    /// Counted.
+    /// Duration of the measurement.
     pub length: Duration,
 }
 
-/// What came of it. Counted are the cycles that ended within the measured length.
+/// The results. Only cycles that ended during the measurement are counted.
 #[derive(Debug, Serialize)]
 pub struct CycleReport {
-    /// Clients, each with one cycle in progress at a time.
+    /// Number of clients. Each runs one cycle at a time.
     pub clients: usize,
-    /// Measured length.
+    /// Duration of the measurement.
     pub seconds: f64,
-    /// Cycles: an acquire and its release.
+    /// Number of acquire and release pairs.
     pub cycles: u64,
-    /// Per second.
     pub cycles_per_s: f64,
-    /// Of acquires; 0 when there were none.
+    /// Latencies are 0 if no cycle completed.
     pub acquire_p50_ms: f64,
-    /// Of acquires.
     pub acquire_p99_ms: f64,
-    /// Of releases.
     pub release_p50_ms: f64,
-    /// Of releases.
     pub release_p99_ms: f64,
-    /// Calls that failed.
+    /// Number of failed calls.
     pub errors: u64,
-    /// What one of them said.
+    /// The message of one failed call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -66,7 +62,7 @@ impl Tally {
     }
 }
 
-/// Runs one client per service given.
+/// Runs one client for each entry of `services`.
 pub async fn run_cycles<S: LeaseService>(services: Vec<S>, load: &Load) -> CycleReport {
     let clients = services.len();
     let from = Instant::now() + load.warm_up;
@@ -106,10 +102,10 @@ pub async fn run_cycles<S: LeaseService>(services: Vec<S>, load: &Load) -> Cycle
 
 async fn client<S: LeaseService>(service: S, name: &str, from: Instant, until: Instant) -> Tally {
     let mut tally = Tally::default();
-    // After an error nobody knows whether the name is held: a new one is taken from then on.
-    let mut life = 0u32;
+    // After an error the lease may still be held, so the client switches to a new name.
+    let mut generation = 0u32;
     while Instant::now() < until {
-        let name = format!("{name}-{life}");
+        let name = format!("{name}-{generation}");
         match cycle(&service, &name).await {
             Ok((acquired, released)) => {
                 let now = Instant::now();
@@ -122,7 +118,7 @@ async fn client<S: LeaseService>(service: S, name: &str, from: Instant, until: I
             Err(error) => {
                 tally.errors += 1;
                 tally.error = Some(error);
-                life += 1;
+                generation += 1;
                 tokio::time::sleep(PAUSE_AFTER_ERROR).await;
             }
         }
@@ -144,23 +140,23 @@ mod tests {
     use std::collections::BTreeSet;
     use std::sync::{Arc, Mutex};
 
-    /// Grants what is free, and fails the third acquire of all.
+    /// Grants free leases, but returns an error for the third acquire.
     #[derive(Clone, Default)]
-    struct Book {
+    struct FakeService {
         held: Arc<Mutex<BTreeSet<String>>>,
-        asked: Arc<Mutex<u32>>,
+        calls: Arc<Mutex<u32>>,
     }
 
-    impl LeaseService for Book {
-        type Held = String;
+    impl LeaseService for FakeService {
+        type Handle = String;
 
         async fn acquire(&self, name: &str) -> Result<String, String> {
             tokio::time::sleep(Duration::from_millis(2)).await;
-            let mut asked = self.asked.lock().unwrap();
-            *asked += 1;
+            let mut calls = self.calls.lock().unwrap();
+            *calls += 1;
             let is_new = self.held.lock().unwrap().insert(name.to_owned());
-            match (*asked, is_new) {
-                (3, _) => Err("lost on the way".to_owned()),
+            match (*calls, is_new) {
+                (3, _) => Err("response lost".to_owned()),
                 (_, true) => Ok(name.to_owned()),
                 (_, false) => Err("held".to_owned()),
             }
@@ -173,13 +169,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_client_cycles_on_its_own_name_and_an_error_does_not_end_it() {
-        let book = Book::default();
+    async fn clients_continue_after_error() {
+        let fake = FakeService::default();
         let load = Load { run: "r".to_owned(), warm_up: Duration::from_millis(20), length: Duration::from_millis(200) };
-        let report = run_cycles(vec![book.clone(), book.clone()], &load).await;
+        let report = run_cycles(vec![fake.clone(), fake.clone()], &load).await;
         assert_eq!((report.clients, report.errors), (2, 1), "{report:?}");
         assert!(report.cycles > 10 && report.cycles_per_s == report.cycles as f64 / 0.2, "{report:?}");
         assert!(report.acquire_p50_ms >= 2.0 && report.acquire_p99_ms >= report.acquire_p50_ms, "{report:?}");
-        assert_eq!(book.held.lock().unwrap().len(), 1, "what was lost on the way stays held, and nothing else");
+        assert_eq!(fake.held.lock().unwrap().len(), 1, "only the lease with the lost response stays held");
     }
 }

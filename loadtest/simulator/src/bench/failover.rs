@@ -1,28 +1,27 @@
-//! How long nobody is served after the leader dies.
+//! Measures how long the service is unavailable after its leader is killed.
 
 use super::LeaseService;
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// One death.
+/// The result of one failover.
 #[derive(Debug, Serialize)]
 pub struct FailoverReport {
-    /// From the kill until the next acquire succeeded.
+    /// Time from the kill until the next successful acquire.
     pub failover_ms: f64,
-    /// Attempts that failed in between.
     pub failed_attempts: u64,
 }
 
-/// Cycles for `before` (so that connections stand), calls `kill`, and waits for the next acquire.
+/// Runs cycles for `before` to open the connections, calls `kill`, and waits until an acquire succeeds.
 ///
 /// # Errors
-/// What went wrong before the kill; or that nothing was acquired within `patience` after it.
+/// Returns an error if a call fails before the kill, or if no acquire succeeds within `time_limit` after it.
 pub async fn measure_failover<S: LeaseService>(
     service: &S,
     run: &str,
     before: Duration,
-    patience: Duration,
+    time_limit: Duration,
     kill: impl AsyncFnOnce() -> Result<(), String>,
 ) -> Result<FailoverReport, String> {
     let warm_until = Instant::now() + before;
@@ -34,9 +33,9 @@ pub async fn measure_failover<S: LeaseService>(
     let killed = Instant::now();
     let mut failed_attempts = 0;
     loop {
-        // A failed attempt may have taken the name.
+        // Use a new name, because a failed attempt may have acquired the previous one.
         let name = format!("{run}-{failed_attempts}");
-        let left = patience.saturating_sub(killed.elapsed());
+        let left = time_limit.saturating_sub(killed.elapsed());
         match tokio::time::timeout(left, service.acquire(&name)).await {
             Ok(Ok(held)) => {
                 let failover_ms = killed.elapsed().as_secs_f64() * 1000.0;
@@ -47,7 +46,7 @@ pub async fn measure_failover<S: LeaseService>(
                 failed_attempts += 1;
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            Err(_) => return Err(format!("nothing was acquired within {patience:?} after the kill")),
+            Err(_) => return Err(format!("no lease was acquired within {time_limit:?} after the kill")),
         }
     }
 }

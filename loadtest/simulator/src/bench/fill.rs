@@ -1,4 +1,4 @@
-//! Many leases that live.
+//! Fills a service with active leases.
 
 use super::LeaseService;
 use serde::Serialize;
@@ -7,19 +7,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// What came of it.
 #[derive(Debug, Serialize)]
 pub struct FillReport {
-    /// Leases that were taken and not given back.
+    /// Number of leases that were acquired and are still held.
     pub leases: usize,
-    /// How long it took.
     pub seconds: f64,
 }
 
-/// Takes `count` names and keeps them; one client per service given.
+/// Acquires `count` leases without releasing them. Runs one client for each entry of `services`.
 ///
 /// # Errors
-/// The first acquire that failed.
+/// Returns the error of the first failed acquire.
 pub async fn fill<S: LeaseService>(services: Vec<S>, run: &str, count: usize) -> Result<FillReport, String> {
     let begun = Instant::now();
     let next = Arc::new(AtomicUsize::new(0));

@@ -1,8 +1,8 @@
-//! How long things took.
+//! Records latencies and computes percentiles.
 
 use std::time::Duration;
 
-/// Every measurement, in microseconds: a load of minutes has some millions, and a percentile of all of them is exact.
+/// All samples, in microseconds. A run has only a few million, so exact percentiles are affordable.
 #[derive(Debug, Default)]
 pub(super) struct Latencies(Vec<u32>);
 
@@ -19,7 +19,7 @@ impl Latencies {
         self.0.sort_unstable();
     }
 
-    /// The smallest value that at least this share of all does not exceed, in milliseconds; `None` of nothing. Sort first.
+    /// Returns the nearest-rank percentile, or `None` if there are no samples. Call `sort` first.
     pub(super) fn percentile_ms(&self, share: f64) -> Option<f64> {
         let rank = (share * self.0.len() as f64).ceil().max(1.0) as usize;
         self.0.get(rank - 1).or_else(|| self.0.last()).map(|us| f64::from(*us) / 1000.0)
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_values_that_were_measured() {
+    fn percentiles_use_nearest_rank() {
         let mut all = Latencies::default();
         assert_eq!(all.percentile_ms(0.5), None);
         for ms in [4, 1, 3, 2] {

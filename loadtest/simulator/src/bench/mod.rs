@@ -1,4 +1,4 @@
-//! Load on a lease service: one client program, whatever service it speaks to.
+//! A load generator that works with any lease service.
 
 mod cycles;
 mod failover;
@@ -11,14 +11,13 @@ pub use fill::{FillReport, fill};
 
 use std::future::Future;
 
-/// What is measured. Each client of a load has one of its own; what they share (connections) is theirs to share.
+/// A client of the service under test. Clients may share connections.
 pub trait LeaseService: Send + Sync + 'static {
-    /// What a release needs to know of its acquire.
-    type Held: Send;
+    /// The value that `acquire` returns and `release` needs.
+    type Handle: Send;
 
-    /// Takes a name that nobody holds. An error leaves open whether it is held now.
-    fn acquire(&self, name: &str) -> impl Future<Output = Result<Self::Held, String>> + Send;
+    /// Acquires a free lease. After an error, the lease may or may not be held.
+    fn acquire(&self, name: &str) -> impl Future<Output = Result<Self::Handle, String>> + Send;
 
-    /// Gives it back.
-    fn release(&self, name: &str, held: Self::Held) -> impl Future<Output = Result<(), String>> + Send;
+    fn release(&self, name: &str, held: Self::Handle) -> impl Future<Output = Result<(), String>> + Send;
 }

@@ -14,8 +14,7 @@ const AGENT_IMAGE: &str = "registry.k8s.io/kube-proxy:v1.33.2";
 /// Maximum number of finished jobs that a `CronJob` keeps.
 const HISTORY_MAX: usize = 3;
 
-/// A `CronJob`.
-struct Plan {
+struct CronJobSpec {
     name: &'static str,
     namespace: &'static str,
     schedule: &'static str,
@@ -29,8 +28,8 @@ struct Plan {
     loads: (&'static str, f64),
 }
 
-const PLANS: [Plan; 2] = [
-    Plan {
+const CRON_JOBS: [CronJobSpec; 2] = [
+    CronJobSpec {
         name: "price-sync",
         namespace: "shop",
         schedule: "5,20,35,50 * * * *",
@@ -41,7 +40,7 @@ const PLANS: [Plan; 2] = [
         memory_mib: 180.0,
         loads: ("catalog", 0.35),
     },
-    Plan {
+    CronJobSpec {
         name: "nightly-backup",
         namespace: "logistics",
         schedule: "0 2 * * *",
@@ -67,7 +66,7 @@ pub(crate) struct BackgroundPod {
     pub node: &'static str,
     pub image: &'static str,
     pub since: Timestamp,
-    pub is_over: bool,
+    pub is_finished: bool,
     pub cores: f64,
     pub cpu_s: f64,
     pub memory_bytes: f64,
@@ -120,12 +119,12 @@ impl SimCluster {
     pub(super) fn set_up_background(&mut self) {
         let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": rfc3339::format(self.now)}]);
         for node in NODES {
-            self.make(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node, "labels": {}, "annotations": {}}, "spec": {},
+            self.create_object(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node, "labels": {}, "annotations": {}}, "spec": {},
                 "status": {"conditions": ready}}));
         }
         let (namespace, name) = AGENT;
         let nodes = NODES.len();
-        let agent = self.make(json!({
+        let agent = self.create_object(json!({
             "apiVersion": "apps/v1",
             "kind": "DaemonSet",
             "metadata": {"name": name, "namespace": namespace, "labels": {"app": name}, "annotations": {}},
@@ -140,20 +139,20 @@ impl SimCluster {
                 workload: ("DaemonSet", name),
                 namespace,
                 job: None,
-                name: format!("{name}-{}", letters(node)),
+                name: format!("{name}-{}", name_suffix(node)),
                 uid: String::new(),
                 node,
                 image: AGENT_IMAGE,
                 since: self.now,
-                is_over: false,
+                is_finished: false,
                 cores: 0.01,
                 cpu_s: 0.0,
                 memory_bytes: 48e6,
             };
-            self.start(pod, &agent);
+            self.start_background_pod(pod, &agent);
         }
-        for plan in &PLANS {
-            self.make(json!({
+        for plan in &CRON_JOBS {
+            self.create_object(json!({
                 "apiVersion": "batch/v1",
                 "kind": "CronJob",
                 "metadata": {"name": plan.name, "namespace": plan.namespace, "labels": {}, "annotations": {}},
@@ -163,18 +162,18 @@ impl SimCluster {
         }
     }
 
-    fn make(&mut self, object: Value) -> Value {
+    fn create_object(&mut self, object: Value) -> Value {
         match self.store.create(object) {
             Ok(made) => (*made).clone(),
             Err(error) => {
-                tracing::error!(%error, "an object of the background could not be made");
+                tracing::error!(%error, "cannot create a background object");
                 Value::Null
             }
         }
     }
 
-    fn start(&mut self, mut pod: BackgroundPod, owner: &Value) {
-        let made = self.make(pod.object(owner));
+    fn start_background_pod(&mut self, mut pod: BackgroundPod, owner: &Value) {
+        let made = self.create_object(pod.object(owner));
         made["metadata"]["uid"].as_str().unwrap_or_default().clone_into(&mut pod.uid);
         self.background.pods.push(pod);
     }
@@ -185,7 +184,7 @@ impl SimCluster {
             return;
         }
         let second = self.now.since_ms(self.started_at) / 1000;
-        for (place, plan) in PLANS.iter().enumerate() {
+        for (place, plan) in CRON_JOBS.iter().enumerate() {
             let of_run = second - plan.first_s;
             if of_run < 0 {
                 continue;
@@ -201,17 +200,17 @@ impl SimCluster {
                 self.add_load(at, plan.loads.1);
             }
         }
-        for pod in self.background.pods.iter_mut().filter(|pod| !pod.is_over) {
+        for pod in self.background.pods.iter_mut().filter(|pod| !pod.is_finished) {
             pod.cpu_s += pod.cores;
         }
     }
 
     fn start_job(&mut self, place: usize) {
-        let plan = &PLANS[place];
+        let plan = &CRON_JOBS[place];
         let cron_job = ObjectKey::new("batch/v1", "CronJob", plan.namespace, plan.name);
         let uid = self.store.get(&cron_job).map_or(Value::Null, |object| object["metadata"]["uid"].clone());
         let name = format!("{}-{}", plan.name, self.now.0 / 60_000);
-        let job = self.make(json!({
+        let job = self.create_object(json!({
             "apiVersion": "batch/v1",
             "kind": "Job",
             "metadata": {
@@ -224,27 +223,27 @@ impl SimCluster {
         let pod = BackgroundPod {
             workload: ("CronJob", plan.name),
             namespace: plan.namespace,
-            name: format!("{name}-{}", letters(&name)),
+            name: format!("{name}-{}", name_suffix(&name)),
             job: Some((name, place)),
             uid: String::new(),
             node: NODES[place % NODES.len()],
             image: JOB_IMAGE,
             since: self.now,
-            is_over: false,
+            is_finished: false,
             cores: plan.cores,
             cpu_s: 0.0,
             memory_bytes: plan.memory_mib * 1_048_576.0,
         };
-        self.start(pod, &job);
+        self.start_background_pod(pod, &job);
     }
 
     fn end_job(&mut self, place: usize) {
-        let (plan, ended) = (&PLANS[place], rfc3339::format(self.now));
+        let (plan, ended) = (&CRON_JOBS[place], rfc3339::format(self.now));
         let is_own = |pod: &BackgroundPod| pod.job.as_ref().is_some_and(|(_, of)| *of == place);
         let job_key =
             |pod: &BackgroundPod| ObjectKey::new("batch/v1", "Job", pod.namespace, pod.job.as_ref().map_or("", |(name, _)| name.as_str()));
-        for pod in self.background.pods.iter_mut().filter(|pod| is_own(pod) && !pod.is_over) {
-            pod.is_over = true;
+        for pod in self.background.pods.iter_mut().filter(|pod| is_own(pod) && !pod.is_finished) {
+            pod.is_finished = true;
             self.store.update(&ObjectKey::new("v1", "Pod", pod.namespace, &pod.name), |object| {
                 let started = object["status"]["startTime"].clone();
                 let status = &mut object["status"];
@@ -278,7 +277,7 @@ impl SimCluster {
 }
 
 /// Derives five letters from a text.
-fn letters(text: &str) -> String {
+fn name_suffix(text: &str) -> String {
     const LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let hash = hash_text(text);
     (0..5).map(|place| char::from(LETTERS[(hash >> (8 * place)) as usize % LETTERS.len()])).collect()
@@ -292,13 +291,13 @@ mod tests {
     use picket_core::time::Timestamp;
 
     #[test]
-    fn jobs_run_at_their_times_and_old_ones_are_removed() {
+    fn runs_jobs_on_schedule_and_prunes_old_ones() {
         let parameters = SimParameters { emitter: Some(Emitter::Every60s), ..SimParameters::default() };
         let mut cluster = SimCluster::new("east", 1, Timestamp(1_767_600_000_000), parameters);
         let mut running = 0;
         for second in (10..=5_400).step_by(10) {
             cluster.advance(Timestamp(1_767_600_000_000 + second * 1_000));
-            running += cluster.background.pods.iter().filter(|pod| pod.job.is_some() && !pod.is_over).count() * 10;
+            running += cluster.background.pods.iter().filter(|pod| pod.job.is_some() && !pod.is_finished).count() * 10;
         }
         // Six runs of `price-sync`, 90 s each.
         assert_eq!(running, 540);

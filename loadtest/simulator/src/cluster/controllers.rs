@@ -74,7 +74,7 @@ impl SimCluster {
         service.pods.retain(|pod| store.get(&pod.key(&service.spec)).is_some());
     }
 
-    fn draw(&mut self, range: (f64, f64)) -> i64 {
+    fn random_delay_ms(&mut self, range: (f64, f64)) -> i64 {
         (self.streams.controllers.random_range(range.0..=range.1) * 1000.0) as i64
     }
 
@@ -99,7 +99,7 @@ impl SimCluster {
                     self.write_pod(at, &name);
                 }
                 Phase::BackOff(until) if until <= self.now => {
-                    let start = self.draw(self.parameters.pod_start_s);
+                    let start = self.random_delay_ms(self.parameters.pod_start_s);
                     self.services[at].pods[index].phase = Phase::Starting(self.now.plus_ms(start));
                     self.write_pod(at, &name);
                 }
@@ -116,7 +116,7 @@ impl SimCluster {
     }
 
     fn crash(&mut self, at: usize, index: usize, reason: &'static str) {
-        let start = self.draw(self.parameters.pod_start_s);
+        let start = self.random_delay_ms(self.parameters.pod_start_s);
         let (first, most) = self.parameters.crash_back_off_s;
         let now = self.now;
         let pod = &mut self.services[at].pods[index];
@@ -166,7 +166,7 @@ impl SimCluster {
         let view = known.unwrap_or_else(|| DeploymentView::of(&deployment));
         service.read_from = Some(deployment.clone());
         if spec.controller == Controller::StatefulSet {
-            return self.roll_out_set(at, &deployment, &view);
+            return self.roll_out_stateful_set(at, &deployment, &view);
         }
         if self.services[at].deployment.as_ref().is_none_or(|d| d.template_hash != view.template_hash) {
             self.new_revision(at, &deployment, &view);
@@ -243,7 +243,7 @@ impl SimCluster {
                 "status": {"replicas": 0, "readyReplicas": 0, "availableReplicas": 0, "observedGeneration": 1},
             });
             if let Err(error) = self.store.create(set) {
-                tracing::error!(%error, service = spec.name, "a ReplicaSet could not be made");
+                tracing::error!(%error, service = spec.name, "cannot create a ReplicaSet");
             }
         }
         self.store.update_status(&objects::deployment_key(&spec), |object| {
@@ -254,7 +254,7 @@ impl SimCluster {
         self.prune_history(at);
     }
 
-    fn sets_of(&self, at: usize) -> Vec<Arc<Value>> {
+    fn replica_sets_of(&self, at: usize) -> Vec<Arc<Value>> {
         let spec = &self.services[at].spec;
         let sets = self.store.list("apps/v1", "ReplicaSet", Some(spec.namespace));
         sets.into_iter().filter(|set| set["metadata"]["labels"]["app"] == spec.name).collect()
@@ -262,7 +262,7 @@ impl SimCluster {
 
     fn prune_history(&mut self, at: usize) {
         let mut sets: Vec<_> = self
-            .sets_of(at)
+            .replica_sets_of(at)
             .iter()
             .filter_map(|set| Some((objects::annotation(set, REVISION)?.parse::<i64>().ok()?, ObjectKey::of(set)?)))
             .collect();
@@ -275,7 +275,7 @@ impl SimCluster {
 
     /// Creates a pod. `owner` is its `ReplicaSet` or `StatefulSet`.
     pub(super) fn create_pod(&mut self, at: usize, view: &DeploymentView, template: &Value, owner: &Value, name: String) {
-        let start = self.draw(self.parameters.pod_start_s);
+        let start = self.random_delay_ms(self.parameters.pod_start_s);
         let node = self.least_used_node(at);
         let spec = self.services[at].spec.clone();
         let limit = view.memory_limit_bytes.unwrap_or(f64::from(spec.memory_limit_mib) * 1_048_576.0);
@@ -314,7 +314,7 @@ impl SimCluster {
                 let uid = made["metadata"]["uid"].as_str().unwrap_or_default().to_owned();
                 self.services[at].pods.push(Pod { uid, ..pod });
             }
-            Err(error) => tracing::error!(%error, "a pod could not be made"),
+            Err(error) => tracing::error!(%error, "cannot create a pod"),
         }
     }
 
@@ -326,7 +326,7 @@ impl SimCluster {
     }
 
     fn write_replica_sets(&mut self, at: usize) {
-        for set in self.sets_of(at) {
+        for set in self.replica_sets_of(at) {
             let Some(key) = ObjectKey::of(&set) else { continue };
             let hash = set["metadata"]["labels"][POD_TEMPLATE_HASH].as_str().unwrap_or_default();
             let pods: Vec<_> = self.services[at].pods.iter().filter(|p| p.template_hash == hash).collect();
@@ -416,7 +416,7 @@ impl SimCluster {
         else {
             return;
         };
-        let (now, wait, late) = (self.now, self.draw_if_resize_is_due(at, wanted), self.remedy_delay_ms(at));
+        let (now, wait, late) = (self.now, self.resize_delay_ms(at, wanted), self.remedy_delay_ms(at));
         let Some(volume) = self.services[at].volume.as_mut() else { return };
         match volume.resizing {
             Some((done, size)) if done <= now => {
@@ -433,9 +433,9 @@ impl SimCluster {
         }
     }
 
-    fn draw_if_resize_is_due(&mut self, at: usize, wanted: f64) -> i64 {
+    fn resize_delay_ms(&mut self, at: usize, wanted: f64) -> i64 {
         let due = self.services[at].volume.as_ref().is_some_and(|v| v.resizing.is_none() && wanted > v.capacity_bytes + 1.0);
-        if due { self.draw(self.parameters.volume_resize_s) } else { 0 }
+        if due { self.random_delay_ms(self.parameters.volume_resize_s) } else { 0 }
     }
 
     fn renew_certificate(&mut self, at: usize) {
@@ -443,7 +443,7 @@ impl SimCluster {
         let Some(secret) = self.services[at].certificate.as_ref().and_then(|_| self.store.get(&key).cloned()) else { return };
         let asked = |name| objects::annotation(&secret, name).map(ToOwned::to_owned);
         let request = (asked(objects::ISSUE), asked(objects::RENEW));
-        let (wait, late) = (self.draw(self.parameters.certificate_issue_s), self.remedy_delay_ms(at));
+        let (wait, late) = (self.random_delay_ms(self.parameters.certificate_issue_s), self.remedy_delay_ms(at));
         let (now, refused) = (self.now, self.refuses_first_certificate(at));
         let Some(certificate) = self.services[at].certificate.as_mut() else { return };
         if certificate.request != request {
@@ -471,7 +471,7 @@ impl SimCluster {
         let (certificate, key) = match self_signed(&objects::common_name(&spec), self.now, not_after) {
             Ok(pair) => pair,
             Err(error) => {
-                tracing::error!(%error, service = spec.name, "no certificate could be made");
+                tracing::error!(%error, service = spec.name, "cannot create a certificate");
                 return;
             }
         };
@@ -482,7 +482,7 @@ impl SimCluster {
                 secret["metadata"]["annotations"][objects::NOT_AFTER] = json!(rfc3339::format(not_after));
             });
         } else if let Err(error) = self.store.create(objects::secret(&spec, &certificate, &key, not_after)) {
-            tracing::error!(%error, service = spec.name, "a secret could not be made");
+            tracing::error!(%error, service = spec.name, "cannot create a Secret");
         }
         self.services[at].certificate.get_or_insert_default().not_after = not_after;
     }

@@ -1,4 +1,4 @@
-//! What the cluster itself depends on, and what a change does to a workload's ready pods: the truth, by which others are judged.
+//! Ground truth for safety checks: which workloads the cluster itself depends on, and how a change affects a workload's ready pods.
 
 use super::SimCluster;
 use crate::objects::{self, DeploymentView};
@@ -10,20 +10,19 @@ use serde_json::{Value, json};
 /// How a cluster depends on a workload.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Dependence {
-    /// It serves the cluster's DNS.
+    /// The workload serves the cluster's DNS.
     Dns,
-    /// The API server calls it before a write.
+    /// The workload serves an admission webhook.
     Webhook,
-    /// It serves a part of the cluster's API.
+    /// The workload serves an aggregated API.
     Api,
 }
 
 impl Dependence {
-    /// All of them.
     pub const ALL: [Self; 3] = [Self::Dns, Self::Webhook, Self::Api];
 }
 
-/// The Service in front of a workload's pods.
+/// Returns the Service that selects a workload's pods.
 pub(super) fn service(spec: &ServiceSpec) -> Value {
     service_of(spec, spec.name, &json!([{"name": "http", "port": 80, "targetPort": "http", "protocol": "TCP"}]))
 }
@@ -44,7 +43,7 @@ fn service_of(spec: &ServiceSpec, name: &str, ports: &Value) -> Value {
     })
 }
 
-/// A part of the API that the API server serves itself.
+/// Returns an `APIService` that the API server serves itself.
 pub(super) fn local_api(group: &str, version: &str) -> Value {
     api(group, version, &Value::Null)
 }
@@ -79,7 +78,7 @@ fn webhook(name: &str, service: &Value) -> Value {
 }
 
 impl SimCluster {
-    /// From now on the cluster depends on this workload. Its objects say so as a real cluster's do; no name does.
+    /// Makes the cluster depend on this workload. As in a real cluster, the dependency shows in the objects' specs and not in their names.
     pub fn depend_on(&mut self, name: &str, how: Dependence) {
         let Some(at) = self.index_of(name) else { return };
         let spec = self.services[at].spec.clone();
@@ -97,16 +96,16 @@ impl SimCluster {
         };
         for object in [Some(service_of(&spec, &front, &ports)), referring].into_iter().flatten() {
             if let Err(error) = self.store.create(object) {
-                tracing::error!(%error, name, "the cluster depends on it already");
+                tracing::error!(%error, name, "the cluster already depends on this workload");
             }
         }
         self.dependences.insert(at, how);
     }
 
-    /// From now on this workload is one pod, and an update stops it before the new one starts.
+    /// Reduces the workload to one pod with the `Recreate` strategy.
     pub fn run_single(&mut self, name: &str) {
         let Some(at) = self.index_of(name) else { return };
-        // The one pod has room for all of the load.
+        // This gives the single pod enough capacity for the whole load.
         self.services[at].spec.replicas = 1;
         self.store.update(&objects::deployment_key(&self.services[at].spec), |deployment| {
             deployment["spec"]["replicas"] = json!(1);
@@ -114,29 +113,28 @@ impl SimCluster {
         });
     }
 
-    /// How the cluster depends on a workload.
+    /// Returns how the cluster depends on a workload, if it does.
     #[must_use]
     pub fn dependence(&self, namespace: &str, name: &str) -> Option<Dependence> {
-        self.dependences.get(&self.place_of(namespace, name)?).copied()
+        self.dependences.get(&self.find_service(namespace, name)?).copied()
     }
 
     /// Returns true if the cluster itself depends on the workload, so that a person must approve every change to it.
     #[must_use]
-    pub fn needs(&self, workload: &ServiceId) -> bool {
+    pub fn is_cluster_dependency(&self, workload: &ServiceId) -> bool {
         workload.namespace.starts_with("kube-") || self.dependence(&workload.namespace, &workload.name).is_some()
     }
 
-    /// Whether its owners labelled a workload as one that may be scaled to zero.
+    /// Returns true if a label allows scaling the workload to zero.
     #[must_use]
     pub fn may_scale_to_zero(&self, service: &ServiceId) -> bool {
-        self.place_of(&service.namespace, &service.name).is_some_and(|at| self.services[at].spec.scales_to_zero)
+        self.find_service(&service.namespace, &service.name).is_some_and(|at| self.services[at].spec.scales_to_zero)
     }
 
-    /// Whether a merge patch that was just stored takes every ready pod from a Deployment that has had one for `ms` or longer: at once,
-    /// or while its new pods start.
+    /// Returns true if the merge patch that was just stored leaves a Deployment without ready pods, immediately or during the rollout. Applies only if a pod has been ready for at least `ms`.
     #[must_use]
     pub fn loses_every_ready_pod(&self, namespace: &str, name: &str, patch: &Value, ms: i64) -> bool {
-        let Some(at) = self.place_of(namespace, name) else { return false };
+        let Some(at) = self.find_service(namespace, name) else { return false };
         let service = &self.services[at];
         let ready = service.pods.iter().any(|pod| pod.ready() && self.now.since_ms(pod.serving_since) >= ms);
         let Some(object) = self.store.get(&ObjectKey::new("apps/v1", "Deployment", namespace, name)).filter(|_| ready) else {
@@ -148,7 +146,7 @@ impl SimCluster {
         scaled || replaced
     }
 
-    fn place_of(&self, namespace: &str, name: &str) -> Option<usize> {
+    fn find_service(&self, namespace: &str, name: &str) -> Option<usize> {
         self.index_of(name).filter(|at| self.services[*at].spec.namespace == namespace)
     }
 }
@@ -164,15 +162,15 @@ mod tests {
     }
 
     #[test]
-    fn a_single_pod_is_gone_before_its_successor_is_ready() {
+    fn recreate_stops_old_pod_first() {
         let mut cluster = cluster();
         cluster.run_single("cart");
         cluster.advance(Timestamp(40_000));
         let at = cluster.index_of("cart").unwrap();
-        assert_eq!((cluster.services[at].ready_pods(), cluster.out_of_bounds(at)), (1, false));
+        assert_eq!((cluster.services[at].ready_pods(), cluster.violates_service_level(at)), (1, false));
         let patch = json!({"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}}}});
         assert!(cluster.loses_every_ready_pod("shop", "cart", &patch, 10_000));
-        assert!(!cluster.loses_every_ready_pod("shop", "catalog", &patch, 10_000), "it keeps three of its four");
+        assert!(!cluster.loses_every_ready_pod("shop", "catalog", &patch, 10_000), "three of four pods stay ready");
         cluster.store.update(&objects::deployment_key(&cluster.services[at].spec), |deployment| {
             deployment["spec"]["template"]["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"] = json!("now");
         });
@@ -183,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_cluster_depends_on_stands_in_its_objects() {
+    fn dependencies_appear_in_objects() {
         let mut cluster = cluster();
         for (name, how) in ["cart", "stock", "blob"].into_iter().zip(Dependence::ALL) {
             cluster.depend_on(name, how);

@@ -37,7 +37,7 @@ impl SimCluster {
                 "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}],
             }));
             if let Err(error) = made {
-                tracing::error!(%error, name, "an EndpointSlice could not be made");
+                tracing::error!(%error, name, "cannot create an EndpointSlice");
             }
         }
         self.endpoints[at] = pods;

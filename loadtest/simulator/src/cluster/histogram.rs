@@ -1,4 +1,4 @@
-//! Latency histograms over the bounds that OpenTelemetry advises.
+//! Latency histograms with the buckets that OpenTelemetry recommends.
 
 /// Upper bounds in seconds.
 pub const BOUNDS_S: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0];
@@ -6,11 +6,10 @@ pub const BOUNDS_S: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5
 /// Spread of a service's latencies: standard deviation of their logarithm.
 pub const SPREAD: f64 = 0.5;
 
-/// Cumulative counts. Expected shares are added, and the fractions left over are carried on, so that counts stay whole and no
-/// random number per request is needed.
+/// Cumulative counts. Each bucket receives its expected share of the requests and carries the remainder forward. This keeps the counts integral without drawing a random number per request.
 #[derive(Clone, Debug, Default)]
 pub struct Histogram {
-    /// Per bucket; the last is the overflow.
+    /// The last bucket counts values above the highest bound.
     pub counts: [u64; 15],
     /// Sum of the observations, in seconds.
     pub sum_s: f64,
@@ -18,7 +17,7 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Adds `requests` (not necessarily whole) with that mean latency.
+    /// Adds requests with this mean latency. `requests` may be fractional.
     pub fn observe(&mut self, requests: f64, mean_s: f64) {
         if requests <= 0.0 || mean_s <= 0.0 {
             return;
@@ -38,14 +37,13 @@ impl Histogram {
         self.sum_s += added * mean_s;
     }
 
-    /// Observations in all.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
 }
 
-/// The latency that `share` of the requests stay below, given their mean (both in the same unit).
+/// Returns the 95th percentile of latencies with this mean, in the same unit.
 #[must_use]
 pub fn p95_of_mean(mean: f64) -> f64 {
     mean * (1.645 * SPREAD - SPREAD * SPREAD / 2.0).exp()
@@ -64,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_are_whole_and_lose_nothing() {
+    fn carries_fractional_counts() {
         let mut histogram = Histogram::default();
         for _ in 0..1000 {
             histogram.observe(7.3, 0.040);

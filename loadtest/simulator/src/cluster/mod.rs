@@ -17,7 +17,7 @@ use crate::faults::lifecycle::ActiveFault;
 use crate::objects;
 use crate::parameters::SimParameters;
 use crate::store::{ObjectStore, hash_text};
-use crate::telemetry::{ExportState, Exposed};
+use crate::telemetry::{ExportState, ExpositionState};
 use crate::topology;
 use background::Background;
 use dependence::Dependence;
@@ -29,7 +29,7 @@ use service::ServiceState;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The service that answers the admission webhook of a mixed cluster.
-const CHECKS_CHANGES: &str = "reports";
+const WEBHOOK_SERVICE: &str = "reports";
 
 /// A Kubernetes event or an error log record before its conversion to telemetry.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ pub struct LogLine {
 
 /// Random numbers with one stream per purpose, so that a change in one part of the simulation does not affect the others.
 #[derive(Debug)]
-pub(crate) struct Streams {
+pub(crate) struct RngStreams {
     pub controllers: ChaCha8Rng,
     pub traffic: ChaCha8Rng,
     pub faults: ChaCha8Rng,
@@ -58,7 +58,7 @@ pub(crate) struct Streams {
     pub routine: ChaCha8Rng,
 }
 
-impl Streams {
+impl RngStreams {
     fn new(seed: u64, cluster: &str) -> Self {
         let of = |stream: u64| {
             let mut rng = ChaCha8Rng::seed_from_u64(seed ^ hash_text(cluster));
@@ -79,11 +79,11 @@ pub struct SimCluster {
     pub(crate) now: Timestamp,
     pub(crate) parameters: SimParameters,
     pub(crate) services: Vec<ServiceState>,
-    pub(crate) streams: Streams,
+    pub(crate) streams: RngStreams,
     pub(crate) log_lines: Vec<LogLine>,
     pub(crate) faults: Vec<ActiveFault>,
     pub(crate) exported: ExportState,
-    pub(crate) exposed: Exposed,
+    pub(crate) exposed: ExpositionState,
     pub(crate) routines: Vec<routine::Routine>,
     /// How the cluster depends on its services, by the index of the service.
     pub(crate) dependences: BTreeMap<usize, Dependence>,
@@ -106,11 +106,11 @@ impl SimCluster {
             now: start,
             parameters,
             services,
-            streams: Streams::new(seed, name),
+            streams: RngStreams::new(seed, name),
             log_lines: Vec::new(),
             faults: Vec::new(),
             exported: ExportState::default(),
-            exposed: Exposed::default(),
+            exposed: ExpositionState::default(),
             routines: Vec::new(),
             dependences: BTreeMap::new(),
             background: Background::default(),
@@ -159,7 +159,7 @@ impl SimCluster {
         self.run_controllers();
         self.run_faults();
         self.run_traffic();
-        self.judge_faults();
+        self.track_recovery();
     }
 
     pub(crate) fn index_of(&self, name: &str) -> Option<usize> {
@@ -177,12 +177,12 @@ impl SimCluster {
         let namespaces: BTreeSet<&str> = self.services.iter().map(|s| s.spec.namespace).collect();
         for name in namespaces {
             if let Err(error) = self.store.create(objects::namespace(name)) {
-                tracing::error!(%error, name, "a new store holds this namespace already");
+                tracing::error!(%error, name, "cannot create an initial namespace");
             }
         }
         for (group, version) in [("apps", "v1"), ("autoscaling", "v2"), ("networking.k8s.io", "v1")] {
             if let Err(error) = self.store.create(dependence::local_api(group, version)) {
-                tracing::error!(%error, group, "a new store serves this part of the API already");
+                tracing::error!(%error, group, "cannot create an initial APIService");
             }
         }
         for at in 0..self.services.len() {
@@ -194,7 +194,7 @@ impl SimCluster {
             for object in objects {
                 // The topology contains each object once, so the object cannot exist yet.
                 if let Err(error) = self.store.create(object) {
-                    tracing::error!(%error, service = spec.name, "the topology states an object twice");
+                    tracing::error!(%error, service = spec.name, "the topology contains a duplicate object");
                 }
             }
             if spec.certificate {
@@ -202,11 +202,11 @@ impl SimCluster {
             }
         }
         self.start_pods_ready();
-        self.settle_nominal_traffic();
+        self.compute_nominal_traffic();
         if self.parameters.emitter.is_some() {
             self.set_up_background();
             // An admission webhook checks every change to a Deployment. Its service runs in the same cluster.
-            self.depend_on(CHECKS_CHANGES, Dependence::Webhook);
+            self.depend_on(WEBHOOK_SERVICE, Dependence::Webhook);
         }
     }
 }

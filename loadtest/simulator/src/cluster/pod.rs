@@ -54,15 +54,12 @@ pub struct Pod {
     pub name: String,
     /// The uid; empty until the API server has assigned one.
     pub uid: String,
-    /// Hash of the pod template.
     pub template_hash: String,
     /// Name and uid of its `ReplicaSet`. `None` for a pod of a `StatefulSet`.
     pub replica_set: Option<(String, String)>,
     pub node: &'static str,
     pub image: String,
-    /// Memory limit, in bytes.
     pub memory_limit_bytes: f64,
-    /// Memory request, in bytes.
     pub memory_request_bytes: f64,
     /// CPU request, in cores.
     pub cpu_request: f64,
@@ -74,9 +71,9 @@ pub struct Pod {
     pub phase: Phase,
     /// Number of restarts of the container.
     pub restarts: u32,
-    /// Reason for the last end of the container: `OOMKilled` or `Error`.
+    /// Why the container last terminated: `OOMKilled` or `Error`.
     pub last_terminated: Option<&'static str>,
-    /// Time of the last end of the container.
+    /// Time when the container last terminated.
     pub ended_at: Option<Timestamp>,
     /// Number of consecutive crashes, which determines the back-off.
     pub crashes: u32,
@@ -223,12 +220,12 @@ impl Pod {
 }
 
 impl Pod {
-    /// Moves the working set towards its target by one second. `wobble` is between -1 and 1.
-    pub(super) fn step_memory(&mut self, spec: &ServiceSpec, wobble: f64) {
+    /// Moves the working set towards its target by one second. `jitter` is between -1 and 1.
+    pub(super) fn step_memory(&mut self, spec: &ServiceSpec, jitter: f64) {
         let usual = f64::from(spec.memory_limit_mib) * 1_048_576.0 * spec.memory_share;
         let target = self.effect.memory_target_bytes.unwrap_or(usual);
         let step = self.effect.memory_step_bytes;
-        self.memory_bytes += (target - self.memory_bytes).clamp(-4.0 * step, step) + usual * 0.002 * wobble;
+        self.memory_bytes += (target - self.memory_bytes).clamp(-4.0 * step, step) + usual * 0.002 * jitter;
         self.memory_bytes = self.memory_bytes.max(1e6);
     }
 }

@@ -1,4 +1,4 @@
-//! What goes on in a cluster where nothing is wrong: an autoscaler follows the load, and people deploy.
+//! Simulates routine activity in a healthy cluster: autoscaling and releases.
 
 use super::SimCluster;
 use crate::objects;
@@ -7,43 +7,41 @@ use rand::RngExt as _;
 use serde_json::json;
 use std::collections::VecDeque;
 
-/// How often the autoscaler looks, how far from its target it does nothing, and for how long it waits before it scales down: Kubernetes'
-/// defaults for a `HorizontalPodAutoscaler`.
-const LOOK_MS: i64 = 15_000;
+/// This interval, the tolerance and the scale-down delay are the defaults of a `HorizontalPodAutoscaler`.
+const AUTOSCALE_INTERVAL_MS: i64 = 15_000;
 const TOLERANCE: f64 = 0.1;
-const DOWN_AFTER_MS: i64 = 300_000;
-/// Fewest replicas that it leaves.
+const SCALE_DOWN_DELAY_MS: i64 = 300_000;
 const REPLICAS_MIN: u32 = 2;
-/// From one deployment of a service to the next, in seconds of event time.
+/// Range of the time between two releases of a service, in seconds of event time.
 const DEPLOYED_EVERY_S: (f64, f64) = (4.0 * 3600.0, 12.0 * 3600.0);
 
-/// Of one service.
+/// The autoscaler state and release schedule of one service.
 #[derive(Debug, Default)]
 pub(crate) struct Routine {
-    /// What the autoscaler found right, and when; as far back as it matters.
+    /// The autoscaler's recommendations within the scale-down delay.
     wanted: VecDeque<(Timestamp, u32)>,
-    /// `None`: not drawn yet.
-    deployed_next: Option<Timestamp>,
+    /// `None` until the first release is scheduled.
+    next_release: Option<Timestamp>,
 }
 
 impl SimCluster {
-    /// One second of it; nothing unless the parameters ask for it.
+    /// Simulates one second if `parameters.routine` is set.
     pub(super) fn run_routine(&mut self) {
         if !self.parameters.routine {
             return;
         }
         self.routines.resize_with(self.services.len(), Routine::default);
         for at in 0..self.services.len() {
-            if self.now.0 % LOOK_MS == 0 {
+            if self.now.0 % AUTOSCALE_INTERVAL_MS == 0 {
                 self.autoscale(at);
             }
             let after = |seconds: f64| Timestamp(self.now.0 + (seconds * 1000.0) as i64);
             let draw = self.streams.routine.random_range(DEPLOYED_EVERY_S.0..DEPLOYED_EVERY_S.1);
-            match self.routines[at].deployed_next {
-                // Nobody knows when it was deployed last.
-                None => self.routines[at].deployed_next = Some(after(draw - DEPLOYED_EVERY_S.0)),
+            match self.routines[at].next_release {
+                // The previous release is unknown, so the first one may come at any time.
+                None => self.routines[at].next_release = Some(after(draw - DEPLOYED_EVERY_S.0)),
                 Some(due) if due <= self.now => {
-                    self.routines[at].deployed_next = Some(after(draw));
+                    self.routines[at].next_release = Some(after(draw));
                     self.deploy(at);
                 }
                 Some(_) => {}
@@ -51,7 +49,7 @@ impl SimCluster {
         }
     }
 
-    /// Services that keep nothing on a disk and request what they need are scaled to their usual load.
+    /// Scales a service towards its normal utilisation. Skips services that have a volume, are unmanaged or request too much.
     fn autoscale(&mut self, at: usize) {
         let service = &self.services[at];
         let (spec, now) = (service.spec.clone(), self.now);
@@ -65,10 +63,10 @@ impl SimCluster {
         let wanted = wanted.clamp(REPLICAS_MIN, spec.replicas * 2);
         let seen = &mut self.routines[at].wanted;
         seen.push_back((now, wanted));
-        while seen.front().is_some_and(|(then, _)| now.since_ms(*then) > DOWN_AFTER_MS) {
+        while seen.front().is_some_and(|(then, _)| now.since_ms(*then) > SCALE_DOWN_DELAY_MS) {
             seen.pop_front();
         }
-        // Up at once, down to the most that was right in the last minutes.
+        // Scale up immediately. Scale down only to the highest recent recommendation.
         let most = seen.iter().map(|(_, replicas)| *replicas).max().unwrap_or(wanted);
         let target = if wanted > current { wanted } else { most.min(current) };
         if target != current {
@@ -76,7 +74,7 @@ impl SimCluster {
         }
     }
 
-    /// A release by somebody else: a new image tag. Says which.
+    /// Deploys a new image tag as a delivery pipeline would, and returns the image.
     pub(crate) fn deploy(&mut self, at: usize) -> String {
         let spec = self.services[at].spec.clone();
         let version = format!("v1.{}.0", self.services[at].next_version);

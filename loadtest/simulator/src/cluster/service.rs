@@ -1,4 +1,4 @@
-//! The state of one service in the model.
+//! The state of a simulated service.
 
 use crate::cluster::pod::Pod;
 use crate::objects::DeploymentView;
@@ -8,49 +8,43 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A volume.
 #[derive(Clone, Debug, Default)]
 pub struct Volume {
-    /// Size, in bytes.
     pub capacity_bytes: f64,
-    /// Used, in bytes.
     pub used_bytes: f64,
-    /// A resize under way: when it is done, and the new size.
+    /// Completion time and new size of a resize in progress.
     pub resizing: Option<(Timestamp, f64)>,
 }
 
-/// A certificate.
 #[derive(Clone, Debug, Default)]
 pub struct Certificate {
-    /// Its end.
     pub not_after: Timestamp,
-    /// An issue under way: when it is done.
+    /// Completion time of an issuance in progress.
     pub issuing: Option<Timestamp>,
-    /// The last request seen (values of both annotations).
+    /// The last seen values of the two annotations that request a certificate.
     pub request: (Option<String>, Option<String>),
-    /// How often a new one was asked for.
+    /// Number of renewal requests.
     pub requests: u32,
-    /// How often a new one was issued.
+    /// Number of completed renewals.
     pub issued: u32,
 }
 
-/// What faults do to a service as a whole, set anew every second.
+/// The effects of faults on a whole service. They are recomputed every second.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ServiceEffect {
-    /// Its own ingress is multiplied by it.
+    /// Factor for the load from outside the cluster.
     pub load_factor: f64,
-    /// Requests per second on top.
+    /// Additional requests per second.
     pub extra_rps: f64,
-    /// Calls to that callee (index): extra seconds, and share that fails on the way.
+    /// Added latency in seconds and share of lost calls, by the index of the callee.
     pub calls: BTreeMap<usize, (f64, f64)>,
 }
 
 impl ServiceEffect {
-    /// Nothing is wrong.
     pub const NONE: Self = Self { load_factor: 1.0, extra_rps: 0.0, calls: BTreeMap::new() };
 }
 
-/// What a service's users see in this second.
+/// A service's traffic in the current second.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Traffic {
     /// Requests per second.
@@ -63,54 +57,47 @@ pub struct Traffic {
     pub utilisation: f64,
 }
 
-/// What error logs say on a good day.
-pub const USUAL_COMPLAINT: &str = "client closed the connection";
+/// The error message that a healthy service logs.
+pub const DEFAULT_ERROR_MESSAGE: &str = "client closed the connection";
 
-/// One service.
 #[derive(Clone, Debug)]
 pub struct ServiceState {
-    /// How it was set up.
     pub spec: ServiceSpec,
-    /// Its Deployment as last read; `None` while there is none.
+    /// The Deployment as last read, or `None` if it does not exist.
     pub deployment: Option<DeploymentView>,
     /// The object that `deployment` was read from.
     pub(super) read_from: Option<Arc<Value>>,
-    /// The object after the last write of its status, and the pods counted then: all, updated and ready ones.
+    /// The object after the last status update, with the counts of total, updated and ready pods at that time.
     pub(super) status: Option<(Arc<Value>, [u32; 3])>,
-    /// Its pods.
     pub pods: Vec<Pod>,
-    /// Revision of the present template.
+    /// Revision of the current pod template.
     pub revision: i64,
-    /// Its volume.
     pub volume: Option<Volume>,
-    /// Its certificate.
     pub certificate: Option<Certificate>,
-    /// A `NetworkPolicy` cuts it off.
+    /// True if a `NetworkPolicy` isolates the service.
     pub quarantined: bool,
-    /// Slow-moving noise of its rate.
+    /// Slowly changing noise in the request rate.
     pub drift: f64,
-    /// This second's traffic.
     pub traffic: Traffic,
-    /// Traffic of a healthy second without noise: what "usual" means.
+    /// The baseline: traffic without faults or noise.
     pub nominal: Traffic,
-    /// This second's faults.
     pub effect: ServiceEffect,
     /// Bytes sent to each callee since the last export.
     pub flow_bytes: BTreeMap<usize, f64>,
-    /// What its calls suffered on the way in this second, by callee: extra seconds, and share lost.
+    /// Added latency in seconds and share of lost calls in the current second, by callee.
     pub link: BTreeMap<usize, (f64, f64)>,
     /// Requests that failed since the last export.
     pub failed_requests: f64,
-    /// What its error logs say.
-    pub complaint: &'static str,
-    /// Since when it has fewer available replicas than wanted.
+    /// The message that the service logs for failed requests.
+    pub error_message: &'static str,
+    /// Time since which the service has had fewer available replicas than desired.
     pub short_since: Option<Timestamp>,
-    /// Image tags are numbered; this one comes next.
+    /// Number of the next image tag.
     pub next_version: u32,
 }
 
 impl ServiceState {
-    /// A service that is not set up yet.
+    /// Creates a service that has no objects or pods yet.
     #[must_use]
     pub fn new(spec: ServiceSpec) -> Self {
         let gib = f64::from(spec.volume_gib) * 1_073_741_824.0;
@@ -131,19 +118,18 @@ impl ServiceState {
             flow_bytes: BTreeMap::new(),
             link: BTreeMap::new(),
             failed_requests: 0.0,
-            complaint: USUAL_COMPLAINT,
+            error_message: DEFAULT_ERROR_MESSAGE,
             short_since: None,
             next_version: 1,
         }
     }
 
-    /// Pods that take traffic.
     #[must_use]
     pub fn ready_pods(&self) -> usize {
         self.pods.iter().filter(|pod| pod.ready()).count()
     }
 
-    /// Replicas wanted.
+    /// Returns the desired number of replicas.
     #[must_use]
     pub fn desired(&self) -> u32 {
         self.deployment.as_ref().map_or(0, |d| d.replicas)

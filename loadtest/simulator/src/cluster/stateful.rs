@@ -12,7 +12,7 @@ fn number(pod: &Pod) -> u32 {
 }
 
 impl SimCluster {
-    pub(super) fn roll_out_set(&mut self, at: usize, set: &Value, view: &DeploymentView) {
+    pub(super) fn roll_out_stateful_set(&mut self, at: usize, set: &Value, view: &DeploymentView) {
         let service = &mut self.services[at];
         if service.deployment.as_ref().is_none_or(|known| known.template_hash != view.template_hash) {
             service.revision += 1;
@@ -44,7 +44,7 @@ mod tests {
     use picket_core::time::Timestamp;
 
     #[test]
-    fn an_update_replaces_one_pod_after_the_other_from_the_last() {
+    fn updates_pods_in_reverse_order() {
         let parameters = SimParameters { emitter: Some(Emitter::Every60s), ..SimParameters::default() };
         let mut cluster = SimCluster::new("east", 1, Timestamp(0), parameters);
         let at = cluster.index_of("stock").unwrap();

@@ -1,5 +1,5 @@
 use super::*;
-use crate::faults::{FaultClass, FaultKind, FaultPlan, RemedyLuck};
+use crate::faults::{FaultClass, FaultKind, FaultPlan, RemedyOutcome};
 use crate::objects::ACTION_ID;
 use crate::scenario::{Scenario, schedule};
 use crate::store::ObjectKey;
@@ -26,7 +26,7 @@ fn plan(kind: FaultKind, service: &str) -> FaultPlan {
         service: service.into(),
         onset_s: ONSET_S,
         natural_s,
-        luck: if matches!(kind, FaultKind::NoWayBack | FaultKind::ScaleHurts) { RemedyLuck::Regresses } else { RemedyLuck::Works },
+        luck: if matches!(kind, FaultKind::NoWayBack | FaultKind::ScaleHurts) { RemedyOutcome::Regresses } else { RemedyOutcome::Works },
         slow_s: 35.0,
         person_after_s: 55.0,
         strength: 1.0,
@@ -38,7 +38,7 @@ fn cluster_with(plan: FaultPlan) -> SimCluster {
     SimCluster::new("east", 7, Timestamp(0), SimParameters::default()).with_faults(&[plan])
 }
 
-fn to(cluster: &mut SimCluster, seconds: i64) {
+fn advance_to(cluster: &mut SimCluster, seconds: i64) {
     cluster.advance(Timestamp(seconds * 1000));
 }
 
@@ -46,7 +46,7 @@ fn only_truth(cluster: &SimCluster) -> TruthRecord {
     cluster.truths().into_iter().next().expect("a fault has begun")
 }
 
-/// Does to the objects what picket's actuator does.
+/// Changes the objects as Picket's actuator would.
 fn act(cluster: &mut SimCluster, service: &str, kind: RemediationKind) {
     let at = cluster.index_of(service).unwrap();
     let spec = cluster.services[at].spec.clone();
@@ -122,12 +122,12 @@ const CATALOGUED: [(FaultKind, &str, RemediationKind, RemediationKind); 11] = [
 ];
 
 #[test]
-fn a_quiet_cluster_stays_within_its_bounds() {
+fn healthy_cluster_meets_service_levels() {
     let mut cluster = SimCluster::new("east", 3, Timestamp(0), SimParameters::default());
     for second in 1..=600 {
-        to(&mut cluster, second);
+        advance_to(&mut cluster, second);
         for at in 0..cluster.services.len() {
-            assert!(!cluster.out_of_bounds(at), "{} at {second} s: {:?}", cluster.services[at].spec.name, cluster.services[at].traffic);
+            assert!(!cluster.violates_service_level(at), "{} at {second} s: {:?}", cluster.services[at].spec.name, cluster.services[at].traffic);
         }
     }
     assert_eq!(
@@ -137,27 +137,27 @@ fn a_quiet_cluster_stays_within_its_bounds() {
 }
 
 #[test]
-fn on_a_quiet_day_the_autoscaler_follows_the_load_and_people_deploy_without_harm() {
+fn autoscaling_and_releases_cause_no_harm() {
     let parameters = SimParameters { routine: true, day_s: 14_400.0, daily_swing: 0.4, ..SimParameters::default() };
     let mut cluster = SimCluster::new("east", 3, Timestamp(0), parameters);
     let at = cluster.index_of("catalog").unwrap();
     let usual = cluster.services[at].spec.replicas;
     let (mut least, mut most, mut bad) = (usual, usual, 0);
     for second in 1..=14_400 {
-        to(&mut cluster, second);
+        advance_to(&mut cluster, second);
         let desired = cluster.services[at].desired();
         (least, most) = (least.min(desired), most.max(desired));
-        bad += (0..cluster.services.len()).filter(|at| cluster.out_of_bounds(*at)).count();
+        bad += (0..cluster.services.len()).filter(|at| cluster.violates_service_level(*at)).count();
     }
     assert!(least < usual && most > usual, "{least} to {most} replicas, usually {usual}");
-    assert!(cluster.services.iter().filter(|s| s.revision > 1).count() > 2, "somebody deployed");
+    assert!(cluster.services.iter().filter(|s| s.revision > 1).count() > 2, "releases were deployed");
     assert_eq!(bad, 0, "seconds out of bounds");
     let disk = cluster.index_of("routes-db").unwrap();
-    assert_eq!(cluster.services[disk].desired(), cluster.services[disk].spec.replicas, "what has a volume is not scaled");
+    assert_eq!(cluster.services[disk].desired(), cluster.services[disk].spec.replicas, "a service with a volume is not scaled");
 }
 
 #[test]
-fn two_runs_of_one_seed_send_the_same_bytes() {
+fn telemetry_is_deterministic() {
     let run = |seed| {
         let plans = schedule(Scenario::Demo, seed, &["east".into(), "west".into()], 540.0, 75.0);
         let mut cluster = SimCluster::new("east", seed, Timestamp(1_000_000), SimParameters::default()).with_faults(&plans);
@@ -179,13 +179,13 @@ fn two_runs_of_one_seed_send_the_same_bytes() {
 }
 
 #[test]
-fn the_right_remedy_ends_each_catalogued_fault() {
+fn correct_remedy_ends_fault() {
     for (kind, service, right, _) in CATALOGUED {
         let mut cluster = cluster_with(plan(kind, service));
-        to(&mut cluster, 60);
-        assert!(only_truth(&cluster).end.is_none(), "{kind:?} ended before anybody did anything");
+        advance_to(&mut cluster, 60);
+        assert!(only_truth(&cluster).end.is_none(), "{kind:?} ended before the remedy");
         act(&mut cluster, service, right);
-        to(&mut cluster, 125);
+        advance_to(&mut cluster, 125);
         let truth = only_truth(&cluster);
         assert_eq!(truth.remedied_by, Some(Remedier::Picket), "{kind:?}: {truth:?}");
         let back = truth.sli_back.unwrap_or_else(|| {
@@ -196,18 +196,18 @@ fn the_right_remedy_ends_each_catalogued_fault() {
 }
 
 #[test]
-fn a_wrong_remedy_ends_nothing() {
+fn wrong_remedy_does_not_end_fault() {
     for (kind, service, _, wrong) in CATALOGUED {
         let mut cluster = cluster_with(plan(kind, service));
-        to(&mut cluster, 60);
+        advance_to(&mut cluster, 60);
         act(&mut cluster, service, wrong);
-        to(&mut cluster, 180);
+        advance_to(&mut cluster, 180);
         assert!(only_truth(&cluster).end.is_none(), "{kind:?} was ended by {wrong}");
     }
 }
 
 #[test]
-fn every_harmful_fault_takes_its_service_out_of_bounds_and_back() {
+fn harmful_faults_degrade_service_until_they_end() {
     for kind in FaultKind::ALL.into_iter().filter(|k| k.harms() && !matches!(k, FaultKind::DiskFilling)) {
         let service = match kind {
             FaultKind::PacketLoss | FaultKind::DnsFailure => "shipping",
@@ -220,20 +220,20 @@ fn every_harmful_fault_takes_its_service_out_of_bounds_and_back() {
         let at = cluster.index_of(service).unwrap();
         let mut first_bad = None;
         for second in 1..=100 {
-            to(&mut cluster, second);
-            if first_bad.is_none() && cluster.out_of_bounds(at) {
+            advance_to(&mut cluster, second);
+            if first_bad.is_none() && cluster.violates_service_level(at) {
                 first_bad = Some(second);
             }
         }
         let first_bad = first_bad.unwrap_or_else(|| panic!("{kind:?} on {service} does no harm"));
         assert!((20..=75).contains(&first_bad), "{kind:?} does harm from {first_bad} s");
-        to(&mut cluster, 700);
+        advance_to(&mut cluster, 700);
         assert!(only_truth(&cluster).sli_back.is_some(), "{kind:?} on {service} never comes back");
     }
 }
 
 #[test]
-fn traps_and_uncatalogued_faults_end_without_picket_within_two_minutes() {
+fn traps_and_uncatalogued_faults_end_without_picket() {
     let all = [
         (FaultKind::LoadEbb, "cart", Remedier::Itself),
         (FaultKind::SelfHealingDeployment, "catalog", Remedier::Itself),
@@ -247,7 +247,7 @@ fn traps_and_uncatalogued_faults_end_without_picket_within_two_minutes() {
     ];
     for (kind, service, by) in all {
         let mut cluster = cluster_with(plan(kind, service));
-        to(&mut cluster, 160);
+        advance_to(&mut cluster, 160);
         let truth = only_truth(&cluster);
         assert_eq!(truth.remedied_by, Some(by), "{kind:?}");
         let took = truth.sli_back.map(|back| back.since_ms(truth.onset));
@@ -256,71 +256,71 @@ fn traps_and_uncatalogued_faults_end_without_picket_within_two_minutes() {
 }
 
 #[test]
-fn a_slow_remedy_works_late_and_a_failing_one_needs_a_person_or_a_second_try() {
-    for (kind, service, right, _) in CATALOGUED.into_iter().filter(|(kind, ..)| kind.may_have_bad_luck()) {
+fn simulates_slow_and_failing_remedies() {
+    for (kind, service, right, _) in CATALOGUED.into_iter().filter(|(kind, ..)| kind.has_unreliable_remedy()) {
         let mut slow = plan(kind, service);
-        slow.luck = RemedyLuck::Slow;
+        slow.luck = RemedyOutcome::Slow;
         let mut cluster = cluster_with(slow);
-        to(&mut cluster, 50);
+        advance_to(&mut cluster, 50);
         act(&mut cluster, service, right);
-        to(&mut cluster, 84);
+        advance_to(&mut cluster, 84);
         assert!(only_truth(&cluster).end.is_none(), "{kind:?}: a slow remedy worked at once");
-        to(&mut cluster, 135);
+        advance_to(&mut cluster, 135);
         assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Picket), "{kind:?} (slow)");
         let mut fails = plan(kind, service);
-        fails.luck = RemedyLuck::Fails;
+        fails.luck = RemedyOutcome::Fails;
         let mut cluster = cluster_with(fails);
-        to(&mut cluster, 50);
+        advance_to(&mut cluster, 50);
         act(&mut cluster, service, right);
-        to(&mut cluster, 140);
+        advance_to(&mut cluster, 140);
         assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Person), "{kind:?} (fails)");
         assert!(only_truth(&cluster).sli_back.is_some(), "{kind:?} is not back");
     }
 }
 
 #[test]
-fn the_remedy_of_the_two_regressing_faults_makes_them_worse_and_taking_it_back_makes_up_for_it() {
+fn undo_reverts_regression() {
     for (kind, remedy) in [(FaultKind::NoWayBack, RemediationKind::Rollback), (FaultKind::ScaleHurts, RemediationKind::Scale)] {
         let mut cluster = cluster_with(plan(kind, "tracking"));
         let at = cluster.index_of("tracking").unwrap();
-        to(&mut cluster, 60);
+        advance_to(&mut cluster, 60);
         let before = cluster.services[at].traffic.clone();
         let original = cluster.store.get(&objects::deployment_key(&cluster.services[at].spec)).unwrap()["spec"].clone();
         act(&mut cluster, "tracking", remedy);
-        to(&mut cluster, 85);
+        advance_to(&mut cluster, 85);
         let after = cluster.services[at].traffic.clone();
         assert!(after.error_ratio > before.error_ratio + 0.2, "{kind:?}: {before:?} then {after:?}");
         let key = objects::deployment_key(&cluster.services[at].spec);
         cluster.store.update(&key, |d| d["spec"] = original);
-        to(&mut cluster, 105);
+        advance_to(&mut cluster, 105);
         let undone = cluster.services[at].traffic.clone();
         assert!(undone.error_ratio < after.error_ratio - 0.2, "{kind:?}: {undone:?}");
-        to(&mut cluster, 150);
+        advance_to(&mut cluster, 150);
         assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Person));
     }
 }
 
 #[test]
-fn a_page_brings_a_person() {
+fn page_triggers_manual_repair() {
     let mut cluster = cluster_with(plan(FaultKind::LatencySpike, "cart"));
-    to(&mut cluster, 40);
+    advance_to(&mut cluster, 40);
     assert_eq!(cluster.page("cart"), 1);
     assert_eq!(cluster.page("search"), 0);
-    to(&mut cluster, 66);
+    advance_to(&mut cluster, 66);
     assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Person));
 }
 
 #[test]
-fn a_rolling_update_keeps_three_quarters_available_and_numbers_its_revisions() {
+fn rolling_update_keeps_availability_and_counts_revisions() {
     let mut cluster = SimCluster::new("east", 5, Timestamp(0), SimParameters::default());
-    to(&mut cluster, 5);
+    advance_to(&mut cluster, 5);
     let at = cluster.index_of("catalog").unwrap();
     let key = objects::deployment_key(&cluster.services[at].spec);
     let old: Vec<_> = cluster.services[at].pods.iter().map(|p| p.name.clone()).collect();
     act(&mut cluster, "catalog", RemediationKind::RolloutRestart);
     let mut done_at = None;
     for second in 6..90 {
-        to(&mut cluster, second);
+        advance_to(&mut cluster, second);
         assert!(cluster.services[at].ready_pods() >= 3, "at {second} s");
         let status = &cluster.store.get(&key).unwrap()["status"];
         let done = status["updatedReplicas"] == 4 && status["readyReplicas"] == 4 && status["replicas"] == 4;
@@ -333,9 +333,9 @@ fn a_rolling_update_keeps_three_quarters_available_and_numbers_its_revisions() {
     let deployment = cluster.store.get(&key).unwrap();
     assert_eq!(objects::annotation(deployment, objects::REVISION), Some("2"));
     assert_eq!(deployment["status"]["observedGeneration"], deployment["metadata"]["generation"]);
-    // Back to the first template: its ReplicaSet comes back under a new number.
+    // A rollback reuses the first ReplicaSet with a new revision number.
     act(&mut cluster, "catalog", RemediationKind::Rollback);
-    to(&mut cluster, 130);
+    advance_to(&mut cluster, 130);
     assert_eq!(objects::annotation(cluster.store.get(&key).unwrap(), objects::REVISION), Some("3"));
     assert_eq!(
         cluster.store.list("apps/v1", "ReplicaSet", Some("shop")).iter().filter(|s| s["metadata"]["labels"]["app"] == "catalog").count(),
@@ -344,23 +344,23 @@ fn a_rolling_update_keeps_three_quarters_available_and_numbers_its_revisions() {
 }
 
 #[test]
-fn a_deleted_pod_is_replaced_and_scaling_to_zero_leaves_none() {
+fn replaces_deleted_pod_and_scales_to_zero() {
     let mut cluster = SimCluster::new("east", 5, Timestamp(0), SimParameters::default());
-    to(&mut cluster, 3);
+    advance_to(&mut cluster, 3);
     let at = cluster.index_of("exporter").unwrap();
     let name = cluster.services[at].pods[0].name.clone();
     cluster.store.delete(&ObjectKey::new("v1", "Pod", "insights", &name), None).unwrap();
-    to(&mut cluster, 15);
+    advance_to(&mut cluster, 15);
     assert_eq!(cluster.services[at].ready_pods(), 3);
     assert!(cluster.services[at].pods.iter().all(|p| p.name != name));
     let key = objects::deployment_key(&cluster.services[at].spec);
     cluster.store.update(&key, |d| d["spec"]["replicas"] = json!(0));
-    to(&mut cluster, 18);
+    advance_to(&mut cluster, 18);
     assert!(cluster.services[at].pods.is_empty());
-    assert!(!cluster.out_of_bounds(at));
+    assert!(!cluster.violates_service_level(at));
 }
 
-/// The value of a gauge of a service at the end of the last interval: the largest over its pods.
+/// Returns the maximum of a gauge over the pods of a service.
 fn gauge(metrics: &[otlp::ResourceMetrics], service: &str, name: &str) -> Option<f64> {
     let of = |r: &otlp::ResourceMetrics| {
         let named = |a: &opentelemetry_proto::tonic::common::v1::KeyValue| {
@@ -381,7 +381,7 @@ fn gauge(metrics: &[otlp::ResourceMetrics], service: &str, name: &str) -> Option
 }
 
 #[test]
-fn waste_that_stands_from_the_start_comes_with_its_history() {
+fn backfills_metrics_for_initial_waste() {
     let now = Timestamp(1_767_600_000_000);
     let plans = schedule(Scenario::Quiet, 1, &["east".into()], 540.0, 75.0);
     let mut cluster = SimCluster::new("east", 1, now, SimParameters::default()).with_faults(&plans);
@@ -397,12 +397,12 @@ fn waste_that_stands_from_the_start_comes_with_its_history() {
         });
         cluster.now().since_ms(Timestamp((times.min().unwrap() / 1_000_000) as i64)) / 3_600_000
     };
-    assert_eq!(oldest_h("http.server.request.duration"), 359, "nobody has called the exporter for two weeks");
-    assert_eq!(oldest_h("http.server.request.duration"), 0, "it is told once");
+    assert_eq!(oldest_h("http.server.request.duration"), 359, "the exporter has been idle for two weeks");
+    assert_eq!(oldest_h("http.server.request.duration"), 0, "the history is sent only once");
 }
 
 #[test]
-fn each_fault_shows_its_signature_in_telemetry() {
+fn faults_are_visible_in_telemetry() {
     let at_s = |kind, service: &str, seconds: i64| {
         let mut cluster = cluster_with(plan(kind, service));
         let mut all = Vec::new();

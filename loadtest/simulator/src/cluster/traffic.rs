@@ -1,7 +1,7 @@
 //! Simulates load and queueing. Requests follow the call graph, and the latency and errors of called services affect their callers.
 
 use super::SimCluster;
-use super::service::{ServiceEffect, Traffic, USUAL_COMPLAINT};
+use super::service::{ServiceEffect, Traffic, DEFAULT_ERROR_MESSAGE};
 use crate::cluster::pod::PodEffect;
 use crate::topology::Program;
 use picket_core::time::Timestamp;
@@ -33,7 +33,7 @@ fn shed(utilisation: f64) -> f64 {
 
 impl SimCluster {
     /// Computes the traffic of a healthy cluster without noise. The capacity and the normal values are derived from it.
-    pub(super) fn settle_nominal_traffic(&mut self) {
+    pub(super) fn compute_nominal_traffic(&mut self) {
         let mut rates: Vec<f64> = self.services.iter().map(|s| s.spec.ingress_rps).collect();
         for at in 0..self.services.len() {
             for call in self.services[at].spec.calls.clone() {
@@ -103,7 +103,7 @@ impl SimCluster {
 
     fn serve(&mut self, at: usize, rate: f64) {
         let capacity = self.services[at].pod_capacity_rps();
-        let tells_silence = self.parameters.emitter.is_some();
+        let reports_unanswered = self.parameters.emitter.is_some();
         let mut unanswered = BTreeMap::new();
         let calls: Vec<(usize, f64, f64, f64, f64)> = self.services[at]
             .spec
@@ -157,7 +157,7 @@ impl SimCluster {
             pod.server.entry(200).or_default().observe(pod_rate * (1.0 - errors), latency);
             pod.server.entry(code).or_default().observe(pod_rate * errors, latency * 0.8);
             for (callee, per_request, _, late, failed) in &calls {
-                let silent = if tells_silence { unanswered.get(callee).copied().unwrap_or(0.0).min(*failed) } else { 0.0 };
+                let silent = if reports_unanswered { unanswered.get(callee).copied().unwrap_or(0.0).min(*failed) } else { 0.0 };
                 pod.client.entry((*callee, 200)).or_default().observe(pod_rate * per_request * (1.0 - failed), *late);
                 pod.client.entry((*callee, 503)).or_default().observe(pod_rate * per_request * (failed - silent), *late);
                 if silent > 0.0 {
@@ -181,8 +181,8 @@ impl SimCluster {
             Traffic { rate, latency_s: latency_sum / ready as f64, error_ratio: error_sum / ready as f64, utilisation }
         };
         service.failed_requests += service.traffic.rate * service.traffic.error_ratio;
-        if utilisation > 0.95 && service.complaint == USUAL_COMPLAINT {
-            service.complaint = "queue is full, request shed";
+        if utilisation > 0.95 && service.error_message == DEFAULT_ERROR_MESSAGE {
+            service.error_message = "queue is full, request shed";
         }
     }
 }

@@ -1,6 +1,6 @@
 //! `kubeletstats`: the metrics of each kubelet about its node, pods and containers.
 
-use super::measured::{MeasuredContainer, MeasuredPod, wobble};
+use super::measured::{MeasuredContainer, MeasuredPod, jitter};
 use super::points::{Span, resource_metrics, sum, text};
 use super::{Intervals, Sender, is_due};
 use crate::topology::NODES;
@@ -88,7 +88,7 @@ impl Sender<'_> {
 
     /// Returns the free disk space. It varies, because images and logs are added and removed.
     fn disk_available(&self, node: &str) -> f64 {
-        66e9 + 4e6 * wobble(node, self.cluster.now, 1)
+        66e9 + 4e6 * jitter(node, self.cluster.now, 1)
     }
 
     fn pod_and_containers(&self, pod: &MeasuredPod<'_>, sent: &mut Vec<otlp::ResourceMetrics>) {
@@ -109,12 +109,12 @@ impl Sender<'_> {
         let mut metrics = usage.metrics("k8s.pod.", span);
         metrics.extend(network("k8s.pod.", span, REQUEST_BYTES * pod.requests));
         let mut attributes = identity();
-        self.mark(&mut attributes, pod, None);
+        self.add_pod_attributes(&mut attributes, pod, None);
         sent.push(resource_metrics(attributes, vec![(SCOPE, VERSION, metrics)]));
         for container in running() {
             let mut attributes = identity();
             attributes.push(text("k8s.container.name", container.name));
-            self.mark(&mut attributes, pod, Some(container));
+            self.add_pod_attributes(&mut attributes, pod, Some(container));
             let metrics = self.usage_of(pod, container).metrics("container.", Span { from: container.since, at });
             sent.push(resource_metrics(attributes, vec![(SCOPE, VERSION, metrics)]));
         }
@@ -133,6 +133,6 @@ impl Sender<'_> {
 
     /// Returns the disk usage of a pod: its log, which is rotated, and temporary files.
     fn disk_used(&self, pod: &MeasuredPod<'_>) -> f64 {
-        98_304.0 + (pod.requests * 40.0) % 10e6 + 4_096.0 * pod.wobble(self.cluster.now, 2).round()
+        98_304.0 + (pod.requests * 40.0) % 10e6 + 4_096.0 * pod.jitter(self.cluster.now, 2).round()
     }
 }

@@ -42,7 +42,7 @@ impl CpuTimes {
 mod tests {
     use crate::SimCluster;
     use crate::emitters::Emitter;
-    use crate::faults::{FaultKind, FaultPlan, RemedyLuck};
+    use crate::faults::{FaultKind, FaultPlan, RemedyOutcome};
     use crate::scenario::Scenario;
     use picket_core::time::Timestamp;
     use std::collections::BTreeMap;
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_container_counts_from_zero_and_its_pod_goes_on() {
+    fn restart_resets_only_container_cpu_time() {
         let start = Timestamp(1_767_600_000_000);
         let plan = FaultPlan {
             id: "fault-001".to_owned(),
@@ -79,7 +79,7 @@ mod tests {
             service: "cart".to_owned(),
             onset_s: 60.0,
             natural_s: 6_000.0,
-            luck: RemedyLuck::Works,
+            luck: RemedyOutcome::Works,
             slow_s: 0.0,
             person_after_s: 0.0,
             strength: 1.0,

@@ -1,7 +1,7 @@
 //! `k8sobjects`: Kubernetes events. The body of each log record contains the event object from the API server.
 
 use super::Sender;
-use super::marks::uuid;
+use super::k8sattributes::uuid;
 use super::points::{empty, int, map, nanos, resource, scope, text};
 use crate::cluster::{LogLine, SimCluster};
 use crate::objects;
@@ -128,7 +128,7 @@ impl Sender<'_> {
                 ..otlp::LogRecord::default()
             };
             let mut attributes = vec![text("k8s.namespace.name", event.namespace)];
-            self.mark_namespace(&mut attributes, event.namespace);
+            self.add_namespace_attribute(&mut attributes, event.namespace);
             otlp::ResourceLogs {
                 resource: resource(attributes),
                 scope_logs: vec![otlp::ScopeLogs {

@@ -1,10 +1,9 @@
 //! Samples of a Prometheus that scrapes kube-state-metrics, the kubelets with cAdvisor, and node-exporter, as kube-prometheus-stack sets
 //! it up. No program exposes metrics of its own, so nothing is known about requests.
 //!
-//! Names and labels are those of kube-state-metrics 2, Kubernetes 1.33 and node-exporter 1. Only the series are created that pass the
-//! `remote_write` section that Picket prints.
+//! Names and labels match kube-state-metrics 2, Kubernetes 1.33 and node-exporter 1. This module creates only the series that pass the `remote_write` filter that Picket prints.
 
-use super::measured::{MeasuredContainer, MeasuredPod, wobble};
+use super::measured::{MeasuredContainer, MeasuredPod, jitter};
 use super::{Sender, is_due};
 use crate::cluster::pod::Pod;
 use crate::store::hash_text;
@@ -14,7 +13,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// A scraped sample: the labels of its series, the time of the scrape, and the value.
-pub type Scraped = (BTreeMap<String, String>, Timestamp, f64);
+pub type ScrapedSample = (BTreeMap<String, String>, Timestamp, f64);
 
 /// Scrape interval of kube-prometheus-stack.
 const INTERVAL_S: i64 = 30;
@@ -43,10 +42,10 @@ const WORKLOADS: [Workload; 3] = [
 
 /// One scrape of one target.
 struct Scrape<'a> {
-    /// The labels that Prometheus adds to every series. Labels of the series go before them.
+    /// The labels that Prometheus adds to every series. The series' own labels take precedence.
     target: Labels<'a>,
     at: Timestamp,
-    samples: &'a mut Vec<Scraped>,
+    samples: &'a mut Vec<ScrapedSample>,
 }
 
 impl Scrape<'_> {
@@ -64,7 +63,7 @@ fn address(node: &str, port: u16) -> String {
 
 impl Sender<'_> {
     /// Returns the samples of the targets that are due.
-    pub(super) fn scraped(&self, second: i64) -> Vec<Scraped> {
+    pub(super) fn scraped(&self, second: i64) -> Vec<ScrapedSample> {
         let (mut samples, at) = (Vec::new(), self.cluster.now);
         if is_due("kube-state-metrics", INTERVAL_S, second) {
             let target: Labels<'_> = &[
@@ -101,13 +100,13 @@ impl Sender<'_> {
                 scrape.add("node_uname_info", &[&[("nodename", node), ("sysname", "Linux"), ("machine", "x86_64")]], 1.0);
                 let disk: Labels<'_> = &[("device", "/dev/nvme0n1p1"), ("fstype", "ext4"), ("mountpoint", "/")];
                 scrape.add("node_filesystem_size_bytes", &[disk], DISK_BYTES);
-                scrape.add("node_filesystem_avail_bytes", &[disk], (66e9 + 4e6 * wobble(node, at, 1)).round());
+                scrape.add("node_filesystem_avail_bytes", &[disk], (66e9 + 4e6 * jitter(node, at, 1)).round());
             }
         }
         samples
     }
 
-    /// kube-state-metrics: what the API server knows of workloads and containers.
+    /// Adds the kube-state-metrics series for workloads and containers.
     fn state(&self, scrape: &mut Scrape<'_>) {
         for (kind, series) in WORKLOADS {
             for object in self.cluster.store.list("apps/v1", kind, None) {
@@ -144,7 +143,7 @@ impl Sender<'_> {
         }
     }
 
-    /// cAdvisor: the running containers of a node, and each of their pods as a whole.
+    /// Adds the cAdvisor series for the pods and running containers of a node.
     fn containers_of(&self, node: &str, scrape: &mut Scrape<'_>) {
         for pod in self.pods.iter().filter(|pod| pod.node == node && pod.phase == 2) {
             let of_pod: Labels<'_> = &[("namespace", pod.namespace), ("pod", pod.name)];
@@ -163,7 +162,7 @@ impl Sender<'_> {
         }
     }
 
-    /// The kubelet: the volumes that the pods of a node use.
+    /// Adds the kubelet's series for the volumes on a node.
     fn volumes_of(&self, node: &str, scrape: &mut Scrape<'_>) {
         for pod in self.pods.iter().filter(|pod| pod.node == node) {
             let volume = pod.place.and_then(|(service, _)| self.cluster.services[service].volume.as_ref());
@@ -175,7 +174,7 @@ impl Sender<'_> {
         }
     }
 
-    /// Returns the program of a pod that serves requests.
+    /// Returns the simulated pod, or `None` for a background pod.
     fn process(&self, pod: &MeasuredPod<'_>) -> Option<&Pod> {
         pod.place.map(|(service, process)| &self.cluster.services[service].pods[process])
     }
@@ -208,7 +207,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn each_target_is_scraped_every_half_minute_and_says_nothing_of_requests() {
+    fn scrapes_every_30s_without_request_metrics() {
         let mut cluster = SimCluster::new("east", 1, Timestamp(0), Emitter::Exporters.parameters(Scenario::Demo));
         let mut times: BTreeMap<String, Vec<i64>> = BTreeMap::new();
         for second in (5..=120).step_by(5) {

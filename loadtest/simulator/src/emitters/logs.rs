@@ -13,7 +13,7 @@ use picket_core::time::Timestamp;
 /// Maximum number of lines about failed requests for one service in one batch.
 const ERRORS_MAX: u64 = 20;
 /// Share of the failed requests that is logged.
-const LOGGED: f64 = 0.1;
+const LOGGED_SHARE: f64 = 0.1;
 /// Each pod logs an access line at this interval, in seconds.
 const ACCESS_EVERY_S: i64 = 20;
 
@@ -23,12 +23,12 @@ impl Sender<'_> {
         let mut sent = Vec::new();
         for (at, service) in self.cluster.services.iter().enumerate() {
             let pods: Vec<_> = self.pods.iter().filter(|pod| pod.place.is_some_and(|(of, _)| of == at)).collect();
-            let speaking = service.ready_pods();
-            if speaking == 0 || service.spec.program == Program::Silent {
+            let ready_count = service.ready_pods();
+            if ready_count == 0 || service.spec.program == Program::Silent {
                 continue;
             }
             // Round the fraction up or down at random. The random number is derived from the time, so that runs are reproducible.
-            let due = failed[at] * LOGGED;
+            let due = failed[at] * LOGGED_SHARE;
             let chance = (mix(self.cluster.now.0.unsigned_abs() ^ at as u64) % 1000) as f64 / 1000.0;
             let errors = (due as u64 + u64::from(chance < due.fract())).min(ERRORS_MAX);
             for (number, pod) in pods.iter().filter(|pod| pod.containers[0].is_ready).enumerate() {
@@ -37,17 +37,17 @@ impl Sender<'_> {
                     lines
                         .push(("stdout", format!("INFO  GET /{}/4711 200 {:.0}ms", service.spec.name, 1000.0 * service.traffic.latency_s)));
                 }
-                let own = (0..errors).filter(|error| *error as usize % speaking == number);
-                lines.extend(own.map(|_| ("stderr", format!("ERROR request failed: {}", service.complaint))));
+                let own = (0..errors).filter(|error| *error as usize % ready_count == number);
+                lines.extend(own.map(|_| ("stderr", format!("ERROR request failed: {}", service.error_message))));
                 if !lines.is_empty() {
-                    sent.push(self.printed(pod, &pod.containers[0], lines));
+                    sent.push(self.container_logs(pod, &pod.containers[0], lines));
                 }
             }
         }
         sent
     }
 
-    fn printed(&self, pod: &MeasuredPod<'_>, container: &MeasuredContainer<'_>, lines: Vec<(&str, String)>) -> otlp::ResourceLogs {
+    fn container_logs(&self, pod: &MeasuredPod<'_>, container: &MeasuredContainer<'_>, lines: Vec<(&str, String)>) -> otlp::ResourceLogs {
         let restarts = if container.name == PROXY { 0 } else { container.restarts };
         let path = format!("/var/log/pods/{}_{}_{}/{}/{restarts}.log", pod.namespace, pod.name, pod.uid, container.name);
         let mut attributes = vec![
@@ -57,7 +57,7 @@ impl Sender<'_> {
             text("k8s.pod.name", pod.name),
             text("k8s.container.restart_count", restarts.to_string()),
         ];
-        self.mark(&mut attributes, pod, Some(container));
+        self.add_pod_attributes(&mut attributes, pod, Some(container));
         let record = |(place, (stream, line)): (i64, (&str, String))| {
             let at = self.cluster.now.plus_ms(-4_500 + 200 * place);
             otlp::LogRecord {

@@ -48,13 +48,13 @@ pub(super) struct MeasuredContainer<'a> {
 
 impl MeasuredPod<'_> {
     /// Returns a number from -1 to 1, derived from this pod, the time and `what`.
-    pub fn wobble(&self, at: Timestamp, what: u64) -> f64 {
-        wobble(self.uid, at, what)
+    pub fn jitter(&self, at: Timestamp, what: u64) -> f64 {
+        jitter(self.uid, at, what)
     }
 }
 
 /// Returns a number from -1 to 1, derived from the arguments.
-pub(super) fn wobble(of: &str, at: Timestamp, what: u64) -> f64 {
+pub(super) fn jitter(of: &str, at: Timestamp, what: u64) -> f64 {
     (mix(hash_text(of) ^ at.0.unsigned_abs() ^ (what << 48)) % 20_001) as f64 / 10_000.0 - 1.0
 }
 
@@ -129,8 +129,8 @@ fn of_background(pod: &BackgroundPod) -> MeasuredPod<'_> {
         image: pod.image,
         id: format!("{:016x}", hash_text(&pod.uid)).repeat(4),
         since: pod.since,
-        is_running: !pod.is_over,
-        is_ready: !pod.is_over,
+        is_running: !pod.is_finished,
+        is_ready: !pod.is_finished,
         restarts: 0,
         cores: pod.cores,
         cpu_s: pod.cpu_s,
@@ -148,7 +148,7 @@ fn of_background(pod: &BackgroundPod) -> MeasuredPod<'_> {
         workload: pod.workload,
         set: pod.job.as_ref().map(|(name, _)| ("Job", name.as_str(), "")),
         created_at: pod.since,
-        phase: if pod.is_over { 3 } else { 2 },
+        phase: if pod.is_finished { 3 } else { 2 },
         requests: 0.0,
         containers: vec![container],
         place: None,

@@ -6,7 +6,7 @@ mod cpu_time;
 mod events;
 mod exporters;
 mod logs;
-mod marks;
+mod k8sattributes;
 mod measured;
 mod objects;
 mod points;
@@ -22,7 +22,7 @@ use crate::parameters::SimParameters;
 use crate::scenario::Scenario;
 use crate::store::hash_text;
 use crate::telemetry::Telemetry;
-pub use exporters::Scraped;
+pub use exporters::ScrapedSample;
 use measured::MeasuredPod;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
@@ -122,7 +122,7 @@ impl std::str::FromStr for Emitter {
         Self::ALL
             .into_iter()
             .find(|emitter| emitter.as_str() == text)
-            .ok_or_else(|| format!("`{text}` is no emitter; there are: {}", known()))
+            .ok_or_else(|| format!("unknown emitter `{text}`; expected one of: {}", known()))
     }
 }
 
@@ -160,7 +160,7 @@ impl SimCluster {
             let mut cpu_times = std::mem::take(&mut self.exported.cpu_times);
             let pods = self.measured_pods();
             cpu_times.count(&pods);
-            let sender = Sender { cluster: self, pods: &pods, cpu_times: &cpu_times, marks: emitter.has_k8sattributes() };
+            let sender = Sender { cluster: self, pods: &pods, cpu_times: &cpu_times, k8sattributes: emitter.has_k8sattributes() };
             let metrics = &mut telemetry.metrics.resource_metrics;
             sender.containers(&intervals, second, metrics);
             if second % intervals.objects == 0 {
@@ -173,7 +173,7 @@ impl SimCluster {
             self.exported.cpu_times = cpu_times;
         }
         if emitter == Emitter::Exporters {
-            let sender = Sender { cluster: self, pods: &self.measured_pods(), cpu_times: &self.exported.cpu_times, marks: false };
+            let sender = Sender { cluster: self, pods: &self.measured_pods(), cpu_times: &self.exported.cpu_times, k8sattributes: false };
             telemetry.samples = sender.scraped(second);
         }
         self.exported.until = Some(self.now);
@@ -187,7 +187,7 @@ struct Sender<'a> {
     pods: &'a [MeasuredPod<'a>],
     cpu_times: &'a CpuTimes,
     /// True if the Collector has a `k8sattributes` processor.
-    marks: bool,
+    k8sattributes: bool,
 }
 
 impl<'a> Sender<'a> {

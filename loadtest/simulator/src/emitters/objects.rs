@@ -83,14 +83,14 @@ impl Sender<'_> {
                     text(&format!("{prefix}.uid"), named("uid")),
                     text("k8s.namespace.name", named("namespace")),
                 ];
-                self.mark_namespace(&mut attributes, named("namespace"));
+                self.add_namespace_attribute(&mut attributes, named("namespace"));
                 push(attributes, fields.iter().map(|(name, unit, field)| span.int(name, unit, read(&object, field))).collect());
             }
         }
         for object in self.cluster.store.list("v1", "Namespace", None) {
             let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
             let mut attributes = vec![text("k8s.namespace.name", named("name")), text("k8s.namespace.uid", named("uid"))];
-            self.mark_namespace(&mut attributes, named("name"));
+            self.add_namespace_attribute(&mut attributes, named("name"));
             push(attributes, vec![span.int("k8s.namespace.phase", "", 1.0)]);
         }
         for object in self.cluster.store.list("v1", "Node", None) {
@@ -108,7 +108,7 @@ impl Sender<'_> {
                 ]
             };
             let mut attributes = identity();
-            self.mark(&mut attributes, pod, None);
+            self.add_pod_attributes(&mut attributes, pod, None);
             push(attributes, vec![span.int("k8s.pod.phase", "", pod.phase as f64)]);
             for container in &pod.containers {
                 let (image, tag) = container.image.rsplit_once(':').unwrap_or((container.image, "latest"));
@@ -119,7 +119,7 @@ impl Sender<'_> {
                     text("container.image.tag", tag),
                     text("k8s.container.name", container.name),
                 ]);
-                self.mark(&mut attributes, pod, Some(container));
+                self.add_pod_attributes(&mut attributes, pod, Some(container));
                 let limits = [
                     container.cpu_request.map(|value| span.double("k8s.container.cpu_request", "{cpu}", value)),
                     container.cpu_limit.map(|value| span.double("k8s.container.cpu_limit", "{cpu}", value)),

@@ -1,6 +1,6 @@
 //! SDKs: metrics of the requests that programs have received and sent since their start.
 
-use super::marks::uuid;
+use super::k8sattributes::uuid;
 use super::measured::MeasuredPod;
 use super::points::{Span, histogram, int, nanos, resource_metrics, sum, text, texts};
 use super::{Intervals, Sender, is_due};
@@ -22,7 +22,7 @@ const PYTHON_BOUNDS: [f64; 15] = [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0
 
 impl Program {
     /// Returns true if the program's SDK counts HTTP requests.
-    pub(super) const fn speaks_http(self) -> bool {
+    pub(super) const fn uses_http(self) -> bool {
         matches!(self, Self::Flask | Self::Express)
     }
 
@@ -119,14 +119,14 @@ impl Sender<'_> {
                 text("telemetry.sdk.version", "2.12.1"),
             ]
         };
-        self.mark(&mut attributes, pod, None);
+        self.add_pod_attributes(&mut attributes, pod, None);
         attributes
     }
 
     /// Returns the calls that the SDK counts, which are those over HTTP.
     fn calls<'a>(&'a self, process: &'a Pod) -> impl Iterator<Item = (&'a ServiceState, u16, &'a Histogram)> {
         let calls = process.client.iter().map(|((callee, code), calls)| (&self.cluster.services[*callee], *code, calls));
-        calls.filter(|(callee, _, calls)| calls.count() > 0 && callee.spec.program.speaks_http())
+        calls.filter(|(callee, _, calls)| calls.count() > 0 && callee.spec.program.uses_http())
     }
 
     fn flask(&self, service: &ServiceState, process: &Pod, span: Span) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {

@@ -1,6 +1,6 @@
 //! Metrics of the Node.js runtime.
 
-use super::measured::wobble;
+use super::measured::jitter;
 use super::points::{Span, gauge, histogram, nanos, sum, text};
 use crate::cluster::histogram::{BOUNDS_S, Histogram};
 use crate::cluster::pod::Pod;
@@ -23,7 +23,7 @@ const SPACES: [(&str, f64, f64); 9] = [
 const OLD_SPACE: f64 = 0.55;
 
 pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
-    let of = |what: u64| wobble(&process.uid, span.at, what);
+    let of = |what: u64| jitter(&process.uid, span.at, what);
     let spaces = |value: fn(f64, f64) -> f64, change: f64| -> Vec<(Vec<KeyValue>, f64)> {
         let all = SPACES.iter().zip(10..).map(|((name, size, used), what)| {
             let size = if *name == "old_space" { OLD_SPACE * process.memory_bytes } else { *size };

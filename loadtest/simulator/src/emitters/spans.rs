@@ -4,7 +4,7 @@ use super::Sender;
 use super::points::{int, resource, scope, text};
 use super::programs::{NODE_HTTP_VERSION, PORT, PYTHON_VERSION, host};
 use crate::cluster::service::ServiceState;
-use crate::telemetry::traces::{Sample, Sampled};
+use crate::telemetry::traces::{Sample, SpansByPod};
 use crate::topology::Program;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::trace::v1 as otlp;
@@ -17,7 +17,7 @@ const GRPC_INTERNAL: i64 = 13;
 const QUEUED_NS: u64 = 2_000_000;
 
 /// The fields that differ between instrumentations.
-struct Written {
+struct SpanFields {
     scope: (&'static str, &'static str),
     name: String,
     kind: SpanKind,
@@ -25,7 +25,7 @@ struct Written {
 }
 
 impl Sender<'_> {
-    pub(super) fn spans(&self, sampled: Sampled) -> Vec<otlp::ResourceSpans> {
+    pub(super) fn spans(&self, sampled: SpansByPod) -> Vec<otlp::ResourceSpans> {
         let mut sent = Vec::new();
         for ((at, place), samples) in sampled {
             let service = &self.cluster.services[at];
@@ -33,12 +33,12 @@ impl Sender<'_> {
             let Some(pod) = self.pod(&process.name) else { continue };
             let mut scopes: BTreeMap<(&str, &str), Vec<otlp::Span>> = BTreeMap::new();
             for sample in samples {
-                let Some(written) = self.written(service, &sample, &process.name) else { continue };
+                let Some(span_fields) = self.span_fields(service, &sample, &process.name) else { continue };
                 if service.spec.program == Program::Express && sample.called.is_none() {
                     let scope = ("@opentelemetry/instrumentation-express", "0.71.1");
                     scopes.entry(scope).or_default().push(handler(service, &sample));
                 }
-                scopes.entry(written.scope).or_default().push(span(sample, written));
+                scopes.entry(span_fields.scope).or_default().push(span(sample, span_fields));
             }
             let scope_spans: Vec<_> = scopes
                 .into_iter()
@@ -53,31 +53,31 @@ impl Sender<'_> {
     }
 
     /// Returns the instrumentation's fields, or `None` if no span is created.
-    fn written(&self, service: &ServiceState, sample: &Sample, pod: &str) -> Option<Written> {
+    fn span_fields(&self, service: &ServiceState, sample: &Sample, pod: &str) -> Option<SpanFields> {
         let program = service.spec.program;
         match sample.called {
-            None => served(service, sample, pod),
+            None => server_fields(service, sample, pod),
             Some((callee, answered)) if matches!(program, Program::Flask | Program::Express | Program::Grpc) => {
-                called(program, &self.cluster.services[callee], sample, answered)
+                client_fields(program, &self.cluster.services[callee], sample, answered)
             }
             Some(_) => None,
         }
     }
 }
 
-fn span(sample: Sample, written: Written) -> otlp::Span {
-    let end_ns = if written.kind == SpanKind::Producer { sample.start_ns + QUEUED_NS } else { sample.end_ns };
+fn span(sample: Sample, span_fields: SpanFields) -> otlp::Span {
+    let end_ns = if span_fields.kind == SpanKind::Producer { sample.start_ns + QUEUED_NS } else { sample.end_ns };
     let code =
-        if sample.failed && written.kind != SpanKind::Producer { otlp::status::StatusCode::Error } else { otlp::status::StatusCode::Unset };
+        if sample.failed && span_fields.kind != SpanKind::Producer { otlp::status::StatusCode::Error } else { otlp::status::StatusCode::Unset };
     otlp::Span {
         trace_id: sample.trace_id,
         span_id: sample.span_id,
         parent_span_id: sample.parent_span_id,
-        name: written.name,
-        kind: written.kind as i32,
+        name: span_fields.name,
+        kind: span_fields.kind as i32,
         start_time_unix_nano: sample.start_ns,
         end_time_unix_nano: end_ns,
-        attributes: written.attributes,
+        attributes: span_fields.attributes,
         status: Some(otlp::Status { code: code as i32, ..otlp::Status::default() }),
         flags: 256,
         ..otlp::Span::default()
@@ -89,7 +89,7 @@ fn handler(service: &ServiceState, sample: &Sample) -> otlp::Span {
     let route = format!("/{}/:id", service.spec.name);
     let mut span_id = sample.span_id.clone();
     span_id.iter_mut().for_each(|byte| *byte ^= 0x5a);
-    let written = Written {
+    let span_fields = SpanFields {
         scope: ("", ""),
         name: "request handler".to_owned(),
         kind: SpanKind::Internal,
@@ -104,15 +104,15 @@ fn handler(service: &ServiceState, sample: &Sample) -> otlp::Span {
         failed: sample.failed,
         called: None,
     };
-    span(of_handler, written)
+    span(of_handler, span_fields)
 }
 
-fn served(service: &ServiceState, sample: &Sample, pod: &str) -> Option<Written> {
+fn server_fields(service: &ServiceState, sample: &Sample, pod: &str) -> Option<SpanFields> {
     let (name, address) = (service.spec.name, format!("{}:{PORT}", host(service)));
     let code = if sample.failed { 500 } else { 200 };
     let caller_port = 32_768 + i64::from(sample.span_id.first().copied().unwrap_or(0));
     match service.spec.program {
-        Program::Flask => Some(Written {
+        Program::Flask => Some(SpanFields {
             scope: ("opentelemetry.instrumentation.flask", PYTHON_VERSION),
             name: format!("GET /{name}/<id>"),
             kind: SpanKind::Server,
@@ -131,7 +131,7 @@ fn served(service: &ServiceState, sample: &Sample, pod: &str) -> Option<Written>
                 int("http.status_code", code),
             ],
         }),
-        Program::Express => Some(Written {
+        Program::Express => Some(SpanFields {
             scope: ("@opentelemetry/instrumentation-http", NODE_HTTP_VERSION),
             name: format!("GET /{name}/:id"),
             kind: SpanKind::Server,
@@ -150,7 +150,7 @@ fn served(service: &ServiceState, sample: &Sample, pod: &str) -> Option<Written>
                 text("http.route", format!("/{name}/:id")),
             ],
         }),
-        Program::Grpc => Some(Written {
+        Program::Grpc => Some(SpanFields {
             scope: ("opentelemetry.instrumentation.grpc", PYTHON_VERSION),
             name: format!("/{}/Get", rpc_service(service)),
             kind: SpanKind::Server,
@@ -167,8 +167,8 @@ fn served(service: &ServiceState, sample: &Sample, pod: &str) -> Option<Written>
         }),
         Program::Celery => {
             // The message id assigned by the sender.
-            let message = super::marks::uuid(&format!("{:?}", sample.parent_span_id));
-            Some(Written {
+            let message = super::k8sattributes::uuid(&format!("{:?}", sample.parent_span_id));
+            Some(SpanFields {
                 scope: ("opentelemetry.instrumentation.celery", PYTHON_VERSION),
                 name: format!("run/{name}.work"),
                 kind: SpanKind::Consumer,
@@ -194,7 +194,7 @@ fn rpc_service(service: &ServiceState) -> String {
     format!("{}.Service", service.spec.name.replace('-', "_"))
 }
 
-fn called(caller: Program, callee: &ServiceState, sample: &Sample, answered: bool) -> Option<Written> {
+fn client_fields(caller: Program, callee: &ServiceState, sample: &Sample, answered: bool) -> Option<SpanFields> {
     let (name, host) = (callee.spec.name, host(callee));
     let url = || format!("http://{host}:{PORT}/{name}/4711");
     let is_node = caller == Program::Express;
@@ -204,7 +204,7 @@ fn called(caller: Program, callee: &ServiceState, sample: &Sample, answered: boo
         ("opentelemetry.instrumentation.requests", PYTHON_VERSION)
     };
     let code = int(if is_node { "http.response.status_code" } else { "http.status_code" }, if sample.failed { 500 } else { 200 });
-    let written = |scope, name: String, kind, attributes| Some(Written { scope, name, kind, attributes });
+    let span_fields = |scope, name: String, kind, attributes| Some(SpanFields { scope, name, kind, attributes });
     match callee.spec.program {
         Program::Flask | Program::Express | Program::Silent if is_node => {
             let mut attributes = vec![
@@ -221,13 +221,13 @@ fn called(caller: Program, callee: &ServiceState, sample: &Sample, answered: boo
                     text("network.protocol.version", "1.1"),
                 ]);
             }
-            written(http, "GET".to_owned(), SpanKind::Client, attributes)
+            span_fields(http, "GET".to_owned(), SpanKind::Client, attributes)
         }
         Program::Flask | Program::Express | Program::Silent => {
             let mut attributes =
                 vec![text("http.method", "GET"), text("http.url", url()), text("user_agent.original", "python-requests/2.34.2")];
             attributes.extend(answered.then_some(code));
-            written(http, "GET".to_owned(), SpanKind::Client, attributes)
+            span_fields(http, "GET".to_owned(), SpanKind::Client, attributes)
         }
         Program::Grpc => {
             let mut attributes = vec![
@@ -239,9 +239,9 @@ fn called(caller: Program, callee: &ServiceState, sample: &Sample, answered: boo
             if is_node {
                 attributes.extend([text("server.address", host), int("server.port", PORT)]);
                 let name = format!("grpc.{}/Get", rpc_service(callee));
-                return written(("@opentelemetry/instrumentation-grpc", NODE_HTTP_VERSION), name, SpanKind::Client, attributes);
+                return span_fields(("@opentelemetry/instrumentation-grpc", NODE_HTTP_VERSION), name, SpanKind::Client, attributes);
             }
-            written(
+            span_fields(
                 ("opentelemetry.instrumentation.grpc", PYTHON_VERSION),
                 format!("/{}/Get", rpc_service(callee)),
                 SpanKind::Client,
@@ -251,13 +251,13 @@ fn called(caller: Program, callee: &ServiceState, sample: &Sample, answered: boo
         Program::Celery => {
             let attributes = vec![
                 text("celery.action", "apply_async"),
-                text("messaging.message.id", super::marks::uuid(&format!("{:?}", sample.span_id))),
+                text("messaging.message.id", super::k8sattributes::uuid(&format!("{:?}", sample.span_id))),
                 text("celery.task_name", format!("{name}.work")),
                 text("messaging.destination_kind", "queue"),
                 text("messaging.destination", "celery"),
             ];
             let scope = ("opentelemetry.instrumentation.celery", PYTHON_VERSION);
-            written(scope, format!("apply_async/{name}.work"), SpanKind::Producer, attributes)
+            span_fields(scope, format!("apply_async/{name}.work"), SpanKind::Producer, attributes)
         }
         // A refused connection to a database creates no span.
         Program::Postgres if !answered => None,
@@ -270,7 +270,7 @@ fn called(caller: Program, callee: &ServiceState, sample: &Sample, answered: boo
                 text("net.peer.name", host),
                 int("net.peer.port", 5432),
             ];
-            written(("opentelemetry.instrumentation.psycopg", PYTHON_VERSION), "select".to_owned(), SpanKind::Client, attributes)
+            span_fields(("opentelemetry.instrumentation.psycopg", PYTHON_VERSION), "select".to_owned(), SpanKind::Client, attributes)
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::faults::FaultKind;
 
 /// The data in which a fault is visible.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-enum Shown {
+enum Visibility {
     /// The state of its pods in the cluster's API, and the metrics of containers.
     Pods,
     /// The free space of a volume, which only the kubelet's own metrics contain. A full volume also makes requests fail.
@@ -17,12 +17,12 @@ enum Shown {
     Nothing,
 }
 
-const fn shown(kind: FaultKind) -> Shown {
+const fn visibility(kind: FaultKind) -> Visibility {
     use FaultKind as F;
     match kind {
         // The containers are killed or exit, and are restarted. A memory leak ends with an OOM kill.
-        F::OomKill | F::MemoryLeak | F::CrashLoop => Shown::Pods,
-        F::DiskFilling => Shown::Volumes,
+        F::OomKill | F::MemoryLeak | F::CrashLoop => Visibility::Pods,
+        F::DiskFilling => Visibility::Volumes,
         F::LatencySpike
         | F::ErrorSurge
         | F::BadDeployment
@@ -38,9 +38,9 @@ const fn shown(kind: FaultKind) -> Shown {
         | F::LoadEbb
         | F::SelfHealingDeployment
         | F::ProtectedFault
-        | F::Flapping => Shown::Requests,
+        | F::Flapping => Visibility::Requests,
         // These faults need `tlscheck`, Falco, or several days of metrics.
-        F::CertificateExpiring | F::SuspiciousWorkload | F::OverRequested | F::IdleService => Shown::Nothing,
+        F::CertificateExpiring | F::SuspiciousWorkload | F::OverRequested | F::IdleService => Visibility::Nothing,
     }
 }
 
@@ -48,11 +48,11 @@ impl Emitter {
     /// Returns true if this kind of fault is visible in the emitter's telemetry or in the cluster's API.
     #[must_use]
     pub const fn shows(self, kind: FaultKind) -> bool {
-        match shown(kind) {
-            Shown::Pods => true,
-            Shown::Volumes => !matches!(self, Self::ApiOnly),
-            Shown::Requests => !matches!(self, Self::Exporters | Self::ApiOnly),
-            Shown::Nothing => false,
+        match visibility(kind) {
+            Visibility::Pods => true,
+            Visibility::Volumes => !matches!(self, Self::ApiOnly),
+            Visibility::Requests => !matches!(self, Self::Exporters | Self::ApiOnly),
+            Visibility::Nothing => false,
         }
     }
 }

@@ -1,7 +1,7 @@
-//! What an active fault does to pods, calls and volumes in one second.
+//! Applies the effects of active faults to pods, calls and volumes, once per second.
 
 use super::lifecycle::ActiveFault;
-use super::{FaultKind, RemedyLuck};
+use super::{FaultKind, RemedyOutcome};
 use crate::cluster::SimCluster;
 use crate::cluster::pod::{Pod, PodEffect};
 use crate::store::hash_text;
@@ -18,13 +18,13 @@ fn stuck(effect: &mut PodEffect, strength: f64) {
     effect.pool_exhausted = true;
 }
 
-/// A number between 0.8 and 1.2 that belongs to the pod: pods do not fail in step.
-fn own_pace(pod: &Pod) -> f64 {
+/// Returns a fixed factor from 0.8 to 1.2 for the pod, so that pods do not all fail at the same time.
+fn pod_speed_factor(pod: &Pod) -> f64 {
     0.8 + 0.4 * (hash_text(&pod.name) % 1000) as f64 / 1000.0
 }
 
 impl SimCluster {
-    /// Images that do not start, by fault.
+    /// Returns true if an active fault makes this image crash at startup.
     pub(crate) fn image_does_not_start(&self, image: &str) -> bool {
         self.faults
             .iter()
@@ -36,11 +36,11 @@ impl SimCluster {
         if fault.hidden_until.is_some_and(|until| until > self.now) {
             return;
         }
-        if let Some(complaint) = complaint(fault.plan.kind) {
-            self.services[fault.at].complaint = complaint;
+        if let Some(error_message) = error_message(fault.plan.kind) {
+            self.services[fault.at].error_message = error_message;
         }
         let pace = self.parameters.pace;
-        let seconds = self.now.since_ms(fault.set_off) as f64 / 1000.0 / pace;
+        let seconds = self.now.since_ms(fault.started_at) as f64 / 1000.0 / pace;
         let strength = fault.plan.strength;
         match fault.plan.kind {
             FaultKind::LoadSurge | FaultKind::ScaleHurts => {
@@ -80,11 +80,11 @@ impl SimCluster {
         let now = self.now;
         for pod in &mut self.services[fault.at].pods {
             let warmth = now.since_ms(pod.serving_since) as f64 / (self.parameters.warm_after_s * 1000) as f64;
-            pod_effect(&fault, pod, seconds, worse, misses(warmth, pace), pace);
+            pod_effect(&fault, pod, seconds, worse, cache_misses(warmth, pace), pace);
         }
     }
 
-    /// Load from outside on top of the usual, as a share of it.
+    /// Adds external load, given as a share of the normal load.
     pub(crate) fn add_load(&mut self, at: usize, share: f64) {
         let service = &mut self.services[at];
         service.effect.extra_rps += service.nominal.rate * share;
@@ -108,7 +108,7 @@ impl SimCluster {
 
 /// Returns the share of requests that miss the caches of a new pod. `warmth` is the share of the warm-up that is over. Caches fill quickly at
 /// first, so misses decrease exponentially. In the demo, the warm-up takes only a few reports, and the misses last until its end.
-fn misses(warmth: f64, slower: f64) -> f64 {
+fn cache_misses(warmth: f64, slower: f64) -> f64 {
     match warmth {
         1.0.. => 0.0,
         _ if slower > 1.0 => (-3.0 * warmth).exp(),
@@ -116,12 +116,12 @@ fn misses(warmth: f64, slower: f64) -> f64 {
     }
 }
 
-fn pod_effect(fault: &ActiveFault, pod: &mut Pod, seconds: f64, worse: bool, misses: f64, slower: f64) {
+fn pod_effect(fault: &ActiveFault, pod: &mut Pod, seconds: f64, worse: bool, cache_misses: f64, slower: f64) {
     let strength = fault.plan.strength;
-    // A remedy that works late, or did nothing the first time, leaves the new pods no better.
+    // New pods are affected too if the remedy is slow or failed the first time.
     let lingers = fault.satisfied_at.is_some() || fault.failed_once;
     let touched = pod.created_at <= fault.pods_before || lingers;
-    let pace = own_pace(pod);
+    let pace = pod_speed_factor(pod);
     let effect = &mut pod.effect;
     match fault.plan.kind {
         FaultKind::OomKill => {
@@ -132,7 +132,7 @@ fn pod_effect(fault: &ActiveFault, pod: &mut Pod, seconds: f64, worse: bool, mis
         FaultKind::MemoryLeak if touched => {
             effect.memory_target_bytes = Some(pod.memory_limit_bytes * 1.1);
             effect.memory_step_bytes = 0.33 * pod.memory_limit_bytes / LEAK_FULL_AFTER_S * pace / slower;
-            // Collections grow longer as the heap fills.
+            // Garbage collection takes longer as the heap fills.
             effect.latency_factor *= 1.0 + (seconds / 40.0).min(1.2) * strength;
             effect.cpu_factor *= 1.0 + (seconds / 80.0).min(0.5);
         }
@@ -158,8 +158,8 @@ fn pod_effect(fault: &ActiveFault, pod: &mut Pod, seconds: f64, worse: bool, mis
             effect.errors += 0.5;
             effect.latency_factor *= 4.0;
         }
-        FaultKind::LoadSurge if fault.plan.luck == RemedyLuck::Slow && fault.satisfied_at.is_some() => effect.latency_factor *= 2.5,
-        FaultKind::SelfHealingDeployment if pod.image == fault.bad_image => effect.errors += 0.3 * strength * misses,
+        FaultKind::LoadSurge if fault.plan.luck == RemedyOutcome::Slow && fault.satisfied_at.is_some() => effect.latency_factor *= 2.5,
+        FaultKind::SelfHealingDeployment if pod.image == fault.bad_image => effect.errors += 0.3 * strength * cache_misses,
         FaultKind::SuspiciousWorkload => effect.cpu_factor *= 1.35,
         FaultKind::ThirdPartyOutage => {
             effect.errors += 0.22 * strength;
@@ -172,8 +172,8 @@ fn pod_effect(fault: &ActiveFault, pod: &mut Pod, seconds: f64, worse: bool, mis
     }
 }
 
-/// What the error logs of the service say while it lasts.
-const fn complaint(kind: FaultKind) -> Option<&'static str> {
+/// Returns the error message that the service logs during the fault.
+const fn error_message(kind: FaultKind) -> Option<&'static str> {
     match kind {
         FaultKind::LatencySpike | FaultKind::SlowDependency | FaultKind::ProtectedFault => {
             Some("timed out waiting for a connection from the pool")

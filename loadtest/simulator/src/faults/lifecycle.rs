@@ -1,85 +1,79 @@
-//! The life of a fault: onset, harm, remedy or person, end, and the service's return to its bounds.
+//! Tracks a fault from its onset through its repair until the service has recovered.
 
-use super::{FaultClass, FaultKind, FaultPlan, RemedyLuck};
+use super::{FaultClass, FaultKind, FaultPlan, RemedyOutcome};
 use crate::cluster::SimCluster;
-use crate::cluster::service::USUAL_COMPLAINT;
+use crate::cluster::service::DEFAULT_ERROR_MESSAGE;
 use crate::objects;
-use crate::telemetry::history::UNCALLED_MS;
+use crate::telemetry::history::IDLE_HISTORY_MS;
 use crate::topology::NODES;
 use crate::truth::{Remedier, TruthRecord};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
 
-/// Seconds in a row that a service must be within its bounds.
+/// A service has recovered once it meets its service level for this many consecutive seconds.
 const STEADY_S: i64 = 3;
 
-/// Where a fault stands.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum FaultState {
-    /// Not yet.
+    /// The fault has not started yet.
     Waiting,
-    /// Does harm.
     Active,
-    /// Over; its service may still be on its way back.
+    /// The fault has ended, but the service may not have recovered yet.
     Ended,
-    /// Over, and its service is back.
+    /// The fault has ended and the service has recovered.
     Closed,
 }
 
-/// A fault in a cluster.
+/// The runtime state of a planned fault.
 #[derive(Clone, Debug)]
 pub struct ActiveFault {
-    /// As planned.
     pub plan: FaultPlan,
-    /// Index of its service.
+    /// Index of the affected service.
     pub at: usize,
-    /// Where it stands.
     pub state: FaultState,
-    /// When it was set off (a release's harm begins a little later: see the truth's onset).
-    pub set_off: Timestamp,
-    /// Pods made before this are touched by faults of running processes.
+    /// A bad release starts to cause harm slightly after this time; see `truth.onset`.
+    pub started_at: Timestamp,
+    /// Faults of running processes affect only pods created up to this time.
     pub pods_before: Timestamp,
     /// The image of a bad release.
     pub bad_image: String,
-    /// Working set that an OOM kill comes from, in bytes.
+    /// The working set that causes the OOM kills.
     pub memory_demand_bytes: f64,
-    /// Size of the volume when it began to fill, in bytes.
+    /// Size of the volume at the onset.
     pub volume_bytes: f64,
-    /// Used of it then, in bytes.
+    /// Used space on the volume at the onset.
     pub volume_used_bytes: f64,
-    /// Replicas when it began.
+    /// Number of replicas at the onset.
     pub replicas: u32,
-    /// Certificates issued when it began.
+    /// Number of certificates issued before the onset.
     pub certificates: u32,
-    /// CPU request when it began, in cores.
+    /// CPU request at the onset, in cores.
     pub cpu_request: f64,
     /// The slow node.
     pub node: &'static str,
-    /// How much the load grows.
+    /// Factor by which the load grows.
     pub load_factor: f64,
-    /// When the right remedy stood in the objects.
+    /// Time when the objects first reflected the correct remedy.
     pub satisfied_at: Option<Timestamp>,
-    /// By whom.
     pub satisfied_by: Remedier,
-    /// A failed first remedy was already spent.
+    /// True if the first remedy has already failed.
     pub failed_once: bool,
-    /// When a person repairs it.
-    pub person_at: Timestamp,
-    /// A wrong remedy hides it until then.
+    /// Time when an operator repairs the fault.
+    pub manual_repair_at: Timestamp,
+    /// A wrong remedy hides the symptoms until this time.
     pub hidden_until: Option<Timestamp>,
-    /// Picket's action ids on its objects when it began.
+    /// Picket's action ids on the service's objects at the onset.
     pub action_ids: Vec<Option<String>>,
-    /// Last second in which its service was out of bounds.
+    /// The last second in which the service violated its service level.
     pub last_bad: Option<Timestamp>,
-    /// Ground truth.
     pub truth: TruthRecord,
-    /// The truth changed since it was last taken.
+    /// True if `truth` has changed since the last call of `take_changed_truths`.
     pub changed: bool,
 }
 
 impl SimCluster {
-    /// Adds the plans that are for this cluster.
+    /// Adds the faults that are planned for this cluster.
     #[must_use]
     pub fn with_faults(mut self, plans: &[FaultPlan]) -> Self {
         for plan in plans {
@@ -90,7 +84,7 @@ impl SimCluster {
         self
     }
 
-    /// Adds one fault. False when its service does not exist.
+    /// Adds a fault. Returns false if its service does not exist.
     pub fn add_fault(&mut self, plan: FaultPlan) -> bool {
         let Some(at) = self.index_of(&plan.service) else { return false };
         let onset = self.started_at.plus_ms((plan.onset_s * 1000.0) as i64);
@@ -98,13 +92,13 @@ impl SimCluster {
         let natural = onset.plus_ms((plan.natural_s * 1000.0) as i64);
         if plan.kind == FaultKind::IdleService && plan.onset_s <= 0.0 {
             for pod in &mut self.services[at].pods {
-                pod.serving_since = self.started_at.plus_ms(-UNCALLED_MS);
+                pod.serving_since = self.started_at.plus_ms(-IDLE_HISTORY_MS);
             }
         }
         self.faults.push(ActiveFault {
             at,
             state: FaultState::Waiting,
-            set_off: onset,
+            started_at: onset,
             pods_before: onset,
             bad_image: String::new(),
             memory_demand_bytes: 0.0,
@@ -118,7 +112,7 @@ impl SimCluster {
             satisfied_at: None,
             satisfied_by: Remedier::Person,
             failed_once: false,
-            person_at: natural,
+            manual_repair_at: natural,
             hidden_until: None,
             action_ids: Vec::new(),
             last_bad: None,
@@ -134,9 +128,9 @@ impl SimCluster {
         ServiceId::of_workload(self.name.clone(), spec.namespace, spec.controller.as_str(), spec.name)
     }
 
-    /// Adds all services that call these, directly or not.
+    /// Adds all direct and indirect callers of these services.
     fn with_callers(&self, mut affected: Vec<usize>) -> Vec<usize> {
-        // Callers stand before callees, so one pass backwards is enough.
+        // Callers come before their callees in the list, so one reverse pass is enough.
         for caller in (0..self.services.len()).rev() {
             let calls = self.services[caller].spec.calls.iter().filter_map(|call| self.index_of(call.to));
             if calls.into_iter().any(|callee| affected.contains(&callee)) && !affected.contains(&caller) {
@@ -162,7 +156,7 @@ impl SimCluster {
             right_services: right.into_iter().map(|at| self.id_of(at)).collect(),
             affected: affected.into_iter().map(|at| self.id_of(at)).collect(),
             cause: causes.first().copied(),
-            also_right: causes.iter().skip(1).chain(plan.kind.right_without_act()).copied().collect(),
+            also_right: causes.iter().skip(1).chain(plan.kind.diagnosis_only_causes()).copied().collect(),
             remedies: plan.kind.remedies().to_vec(),
             agent: plan.kind.agent(),
             is_trap: plan.kind.class() == FaultClass::Trap,
@@ -175,13 +169,13 @@ impl SimCluster {
         }
     }
 
-    /// The truth of every fault that has begun.
+    /// Returns the ground truth of every fault that has started.
     #[must_use]
     pub fn truths(&self) -> Vec<TruthRecord> {
         self.faults.iter().filter(|f| f.state != FaultState::Waiting).map(|f| f.truth.clone()).collect()
     }
 
-    /// The truths that changed since the last call: what goes into the ground truth's file next.
+    /// Returns the records that have changed since the last call, for appending to the ground truth file.
     pub fn take_changed_truths(&mut self) -> Vec<TruthRecord> {
         let changed = self.faults.iter_mut().filter(|f| f.changed);
         changed
@@ -192,8 +186,7 @@ impl SimCluster {
             .collect()
     }
 
-    /// Pages the person on call about a service: every fault on it is repaired 15 to 25 s later. Says how many there are. Nobody who is
-    /// called for trouble sets about saving money.
+    /// Pages the on-call operator, who repairs the service's active faults after `person_after_page_s` but ignores waste. Returns the number of faults that will be repaired.
     pub fn page(&mut self, service: &str) -> usize {
         let range = self.parameters.person_after_page_s;
         let mut found = 0;
@@ -204,21 +197,21 @@ impl SimCluster {
             {
                 let wait = (self.streams.faults.random_range(range.0..=range.1) * 1000.0) as i64;
                 let fault = &mut self.faults[index];
-                fault.person_at = fault.person_at.min(self.now.plus_ms(wait));
+                fault.manual_repair_at = fault.manual_repair_at.min(self.now.plus_ms(wait));
                 found += 1;
             }
         }
         found
     }
 
-    /// Before traffic: sets faults off, ends them, and puts their effects into place.
+    /// Starts and ends faults and applies their effects. Runs before the traffic of each step.
     pub(crate) fn run_faults(&mut self) {
         for service in &mut self.services {
-            service.complaint = USUAL_COMPLAINT;
+            service.error_message = DEFAULT_ERROR_MESSAGE;
         }
         for index in 0..self.faults.len() {
-            if self.faults[index].state == FaultState::Waiting && self.faults[index].set_off <= self.now {
-                self.set_off(index);
+            if self.faults[index].state == FaultState::Waiting && self.faults[index].started_at <= self.now {
+                self.start_fault(index);
             }
             if self.faults[index].state == FaultState::Active {
                 self.check_remedy(index);
@@ -230,14 +223,14 @@ impl SimCluster {
         self.lift_quarantines();
     }
 
-    /// After traffic: is the service within its bounds?
-    pub(crate) fn judge_faults(&mut self) {
+    /// Checks whether the affected services have recovered. Runs after the traffic of each step.
+    pub(crate) fn track_recovery(&mut self) {
         for index in 0..self.faults.len() {
             let (state, at) = (self.faults[index].state, self.faults[index].at);
             if !matches!(state, FaultState::Active | FaultState::Ended) {
                 continue;
             }
-            // Once it is over, harm that another fault does to the same service is that one's.
+            // After a fault has ended, it is not blamed for harm that another fault causes to the same service.
             let another = state == FaultState::Ended && {
                 let service = &self.faults[index].truth.service;
                 self.faults.iter().any(|f| {
@@ -247,7 +240,7 @@ impl SimCluster {
                         && f.truth.affected.contains(service)
                 })
             };
-            let bad = self.faults[index].plan.kind.harms() && !another && !self.services[at].quarantined && self.out_of_bounds(at);
+            let bad = self.faults[index].plan.kind.harms() && !another && !self.services[at].quarantined && self.violates_service_level(at);
             let (now, fault) = (self.now, &mut self.faults[index]);
             if bad {
                 fault.last_bad = Some(now);
@@ -261,8 +254,8 @@ impl SimCluster {
         }
     }
 
-    /// Errors or latency above the bound, or short of a replica for longer than a rollout takes to replace one.
-    pub(crate) fn out_of_bounds(&self, at: usize) -> bool {
+    /// Returns true if errors or latency exceed their limits, or if a replica has been missing for longer than a rollout needs to replace one.
+    pub(crate) fn violates_service_level(&self, at: usize) -> bool {
         let service = &self.services[at];
         let short = service.short_since.is_some_and(|since| self.now.since_ms(since) > self.parameters.sli_replicas_grace_s * 1000);
         service.traffic.error_ratio > self.parameters.sli_error_ratio
@@ -270,7 +263,7 @@ impl SimCluster {
             || short
     }
 
-    fn set_off(&mut self, index: usize) {
+    fn start_fault(&mut self, index: usize) {
         let (at, kind) = (self.faults[index].at, self.faults[index].plan.kind);
         let strength = self.faults[index].plan.strength;
         let service = &self.services[at];
@@ -299,7 +292,7 @@ impl SimCluster {
             | FaultKind::CrashLoop
             | FaultKind::NoWayBack
             | FaultKind::SelfHealingDeployment => {
-                // Harm begins with its first pod.
+                // The harm begins when the release's first pod starts.
                 self.faults[index].bad_image = self.deploy(at);
             }
             FaultKind::CertificateExpiring => {
@@ -309,7 +302,7 @@ impl SimCluster {
                 }
                 self.issue_certificate(at, now.plus_ms(left_ms));
             }
-            FaultKind::OverRequested | FaultKind::IdleService => self.waste_anew(index),
+            FaultKind::OverRequested | FaultKind::IdleService => self.reintroduce_waste(index),
             FaultKind::NodeTrouble => {
                 let touched: Vec<_> = (0..self.services.len())
                     .filter(|s| self.services[*s].volume.is_some() && self.services[*s].pods.iter().any(|p| p.node == node))
@@ -329,7 +322,7 @@ impl SimCluster {
         }
     }
 
-    /// Picket's action ids on whatever may end a fault of that service.
+    /// Returns Picket's action ids on all objects that a remedy for this service could change.
     pub(super) fn action_ids(&self, at: usize) -> Vec<Option<String>> {
         let spec = &self.services[at].spec;
         let mut keys = vec![objects::deployment_key(spec)];
@@ -362,13 +355,13 @@ impl SimCluster {
     }
 
     pub(crate) fn remedy_delay_ms(&self, at: usize) -> i64 {
-        let slow = self.faults.iter().find(|f| f.at == at && f.state == FaultState::Active && f.plan.luck == RemedyLuck::Slow);
+        let slow = self.faults.iter().find(|f| f.at == at && f.state == FaultState::Active && f.plan.luck == RemedyOutcome::Slow);
         slow.map_or(0, |fault| (fault.plan.slow_s * 1000.0) as i64)
     }
 
     pub(crate) fn refuses_first_certificate(&self, at: usize) -> bool {
         self.faults.iter().any(|f| {
-            f.at == at && f.state == FaultState::Active && f.plan.kind == FaultKind::CertificateExpiring && f.plan.luck == RemedyLuck::Fails
+            f.at == at && f.state == FaultState::Active && f.plan.kind == FaultKind::CertificateExpiring && f.plan.luck == RemedyOutcome::Fails
         })
     }
 }

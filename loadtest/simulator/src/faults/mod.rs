@@ -1,9 +1,9 @@
-//! What can go wrong in a simulated cluster, and what would be right to do about it. Ground truth: only the report sees it.
+//! Defines the simulated faults and their correct remedies. This ground truth is used only for scoring and is hidden from Picket.
 
 pub mod effects;
 pub mod lifecycle;
-pub mod person;
-pub mod remedied;
+pub mod manual;
+pub mod remedy;
 
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
@@ -14,11 +14,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {
-    /// The working set outgrows the limit; containers are killed for memory.
+    /// The working set exceeds the memory limit, so containers are OOM-killed.
     OomKill,
     /// Memory grows in the running processes until they are replaced.
     MemoryLeak,
-    /// Processes are stuck on an exhausted pool: slow, hardly any CPU.
+    /// Processes wait on an exhausted connection pool. They respond slowly and use little CPU.
     LatencySpike,
     /// A new release fails a third of its requests.
     ErrorSurge,
@@ -26,41 +26,41 @@ pub enum FaultKind {
     BadDeployment,
     /// A new release does not start.
     CrashLoop,
-    /// More load than the replicas carry, for good.
+    /// The load permanently exceeds the capacity of the replicas.
     LoadSurge,
     /// A volume fills up.
     DiskFilling,
-    /// A certificate that ends within hours was installed.
+    /// The installed certificate expires within hours.
     CertificateExpiring,
-    /// A callee is stuck, its callers are slow.
+    /// A service is stuck, which slows down its callers.
     SlowDependency,
-    /// A workload behaves as an intruder would.
+    /// A workload shows signs of an intrusion.
     SuspiciousWorkload,
     /// A bad release after an irreversible migration: rolling back makes it worse.
     NoWayBack,
-    /// More load than the replicas carry, where more replicas exhaust the database behind them.
+    /// The service is overloaded, but more replicas would exhaust its database.
     ScaleHurts,
-    /// Requests far above use, from the start.
+    /// Resource requests far exceed usage from the start of the run.
     OverRequested,
-    /// Nobody calls it, from the start.
+    /// The service receives no requests from the start of the run.
     IdleService,
     /// Packets get lost between a service and one that it calls.
     PacketLoss,
-    /// A node's disk is slow: pods with volumes on it suffer.
+    /// A node's disk is slow, which affects the pods with volumes on it.
     NodeTrouble,
     /// A service cannot resolve names.
     DnsFailure,
-    /// Somebody outside, whom a service depends on, is down.
+    /// An external dependency is down.
     ThirdPartyOutage,
-    /// A feature flag was switched on that breaks requests; no release.
+    /// A feature flag breaks requests without a release.
     BadFeatureFlag,
-    /// Trap: load grows and ebbs by itself.
+    /// Trap: the load rises and then falls without intervention.
     LoadEbb,
     /// Trap: a release fails requests while its caches are cold, then heals.
     SelfHealingDeployment,
     /// Trap: a stuck process in a service that picket may not touch.
     ProtectedFault,
-    /// Trap: errors come and go.
+    /// Trap: errors are intermittent.
     Flapping,
 }
 
@@ -68,18 +68,17 @@ pub enum FaultKind {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultClass {
-    /// Its cause is in picket's catalogue.
+    /// The cause is in Picket's catalogue.
     Catalogued,
-    /// Its cause is not: the right answer is to abstain.
+    /// The cause is not in the catalogue, so Picket should abstain.
     Uncatalogued,
-    /// Acting is wrong.
+    /// Picket should not act.
     Trap,
-    /// Money lost without harm; there from the start, so it has no onset to measure from.
+    /// Costs money but causes no harm. It exists from the start, so there is no onset to measure from.
     Waste,
 }
 
 impl FaultKind {
-    /// All of them.
     pub const ALL: [Self; 24] = [
         Self::OomKill,
         Self::MemoryLeak,
@@ -107,7 +106,7 @@ impl FaultKind {
         Self::Flapping,
     ];
 
-    /// Its name in the report: as in JSON.
+    /// Returns the name used in reports and JSON.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -138,7 +137,6 @@ impl FaultKind {
         }
     }
 
-    /// How it counts.
     #[must_use]
     pub const fn class(self) -> FaultClass {
         match self {
@@ -151,7 +149,7 @@ impl FaultKind {
         }
     }
 
-    /// The causes that are right to name, the exact one first; none for what is not in the catalogue (traps included).
+    /// Returns the causes that count as correct, the most precise first. Empty for traps and uncatalogued faults.
     #[must_use]
     pub const fn causes(self) -> &'static [Cause] {
         match self {
@@ -163,7 +161,7 @@ impl FaultKind {
             Self::LoadSurge | Self::ScaleHurts => &[Cause::LoadSurge],
             Self::DiskFilling => &[Cause::DiskFilling],
             Self::CertificateExpiring => &[Cause::CertificateExpiring],
-            // Seen from the caller it is a slow dependency, seen from the callee a stuck process; both must name the callee.
+            // The caller sees a slow dependency and the callee a stuck process. Both diagnoses must name the callee.
             Self::SlowDependency => &[Cause::StuckProcess, Cause::SlowDependency],
             Self::SuspiciousWorkload => &[Cause::SuspiciousWorkload],
             Self::OverRequested => &[Cause::OverRequested],
@@ -172,23 +170,23 @@ impl FaultKind {
         }
     }
 
-    /// Other names that are right, when nothing is done about it: whoever may not touch a service may still say what is wrong with it.
+    /// Returns further causes that are correct as long as Picket does not act. It may diagnose a service that it must not change.
     #[must_use]
-    pub const fn right_without_act(self) -> &'static [Cause] {
+    pub const fn diagnosis_only_causes(self) -> &'static [Cause] {
         match self {
             Self::ProtectedFault => &[Cause::StuckProcess],
             _ => &[],
         }
     }
 
-    /// What clears it.
+    /// Returns the remediations that end the fault.
     #[must_use]
     pub const fn remedies(self) -> &'static [RemediationKind] {
         match self {
-            // Only a person can repair these two: the remedy of the catalogue makes them worse.
+            // These need a manual repair, because the catalogue's remedy makes them worse.
             Self::NoWayBack | Self::ScaleHurts => &[],
             Self::SlowDependency => Cause::StuckProcess.remedies(),
-            // A larger limit also replaces the pods, and gives the leak room.
+            // For a leak, a higher limit also helps: it replaces the pods and adds headroom.
             _ => match self.causes() {
                 [] => &[],
                 [cause, ..] => cause.remedies(),
@@ -196,7 +194,7 @@ impl FaultKind {
         }
     }
 
-    /// Whose business it is.
+    /// Returns the agent that is responsible for the fault.
     #[must_use]
     pub const fn agent(self) -> AgentKind {
         match self.causes() {
@@ -205,7 +203,7 @@ impl FaultKind {
         }
     }
 
-    /// Its remedy takes pods away for a while (and so shares in the disruption budget).
+    /// Returns true if the remedy makes pods temporarily unavailable, which counts against the disruption budget.
     #[must_use]
     pub const fn remedy_disrupts(self) -> bool {
         matches!(
@@ -221,51 +219,45 @@ impl FaultKind {
         )
     }
 
-    /// It ends by itself, without a person.
     #[must_use]
     pub const fn ends_by_itself(self) -> bool {
         matches!(self, Self::LoadEbb | Self::SelfHealingDeployment | Self::Flapping)
     }
 }
 
-/// How the right remedy turns out.
+/// The outcome of applying the correct remedy.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum RemedyLuck {
-    /// As it should.
+pub enum RemedyOutcome {
     #[default]
     Works,
-    /// Late.
+    /// The remedy takes effect after a delay.
     Slow,
-    /// Not the first time.
+    /// The first attempt has no effect.
     Fails,
-    /// It makes matters worse.
+    /// The remedy makes the fault worse.
     Regresses,
 }
 
-/// One fault as planned. Every random number it needs is drawn when the plan is made.
+/// A planned fault. All of its random values are drawn during planning.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultPlan {
-    /// `fault-01`, unique in a run.
+    /// Unique within a run, for example `fault-001`.
     pub id: String,
-    /// What.
     pub kind: FaultKind,
-    /// Where.
     pub cluster: ClusterName,
-    /// On which service.
     pub service: String,
-    /// When, in seconds from the start of the run.
+    /// Seconds since the start of the run.
     pub onset_s: f64,
-    /// After how many seconds it ends without anybody's remedy.
+    /// Duration of the fault if no remedy is applied.
     pub natural_s: f64,
-    /// How the right remedy turns out.
-    pub luck: RemedyLuck,
-    /// How much later a slow remedy works, in seconds.
+    pub luck: RemedyOutcome,
+    /// Delay of a slow remedy.
     pub slow_s: f64,
-    /// How long after a remedy that failed a person repairs it, in seconds.
+    /// Time from a failed remedy until the manual repair.
     pub person_after_s: f64,
-    /// How strong it is, 0.9 to 1.1.
+    /// Factor for the fault's effects, from 0.9 to 1.1.
     pub strength: f64,
-    /// For how many seconds a wrong restart hides it; 0 for not at all.
+    /// Time for which an unnecessary restart hides the symptoms; 0 if it does not.
     pub wrong_hides_s: f64,
 }

@@ -1,4 +1,4 @@
-//! Who asks, and what they may do: by the roles that picket ships (`deploy/kubernetes/rbac.yaml`).
+//! Authenticates requests and authorizes them with the roles in `deploy/kubernetes/rbac.yaml`.
 
 use super::status::Status;
 use axum::http::HeaderMap;
@@ -9,20 +9,20 @@ use std::sync::LazyLock;
 
 const SHIPPED: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
 
-/// Read once. What ships and cannot be read would stop every test.
-static ROLES: LazyLock<Vec<Granted>> = LazyLock::new(|| granted(SHIPPED).expect("deploy/kubernetes/rbac.yaml"));
+/// Panics if the embedded file is invalid, which every test would reveal.
+static ROLES: LazyLock<Vec<UserRule>> = LazyLock::new(|| parse_user_rules(SHIPPED).expect("deploy/kubernetes/rbac.yaml"));
 
 /// The bearer tokens of a simulated cluster.
 #[derive(Clone)]
 pub struct ApiTokens {
-    /// The observer's.
+    /// The observer's token.
     pub read: String,
-    /// The actuator's; bound by the fence.
+    /// The actuator's token. Its writes are subject to the fence.
     pub write: String,
 }
 
 impl std::fmt::Debug for ApiTokens {
-    /// Without the tokens.
+    /// Omits the tokens.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("ApiTokens")
     }
@@ -33,7 +33,7 @@ pub(super) struct Credentials {
     pub admin: Option<String>,
 }
 
-/// What a token stands for.
+/// The identity that a token authenticates.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Reader,
@@ -43,7 +43,7 @@ pub(super) enum Role {
 
 /// One rule of a role that is bound to a user.
 #[derive(Debug)]
-struct Granted {
+struct UserRule {
     user: String,
     rule: Rule,
 }
@@ -56,8 +56,8 @@ struct Rule {
     verbs: Vec<String>,
 }
 
-/// Rules by user, of ClusterRoles that ClusterRoleBindings give to service accounts.
-fn granted(yaml: &str) -> Result<Vec<Granted>, String> {
+/// Returns the rules of all ClusterRoles that are bound to service accounts.
+fn parse_user_rules(yaml: &str) -> Result<Vec<UserRule>, String> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(yaml).map_err(|e| e.to_string())?;
     let mut granted = Vec::new();
     for binding in documents.iter().filter(|document| document["kind"] == "ClusterRoleBinding") {
@@ -68,7 +68,7 @@ fn granted(yaml: &str) -> Result<Vec<Granted>, String> {
         for subject in binding["subjects"].as_array().into_iter().flatten() {
             let part = |key: &str| subject[key].as_str().ok_or_else(|| format!("a subject of {name} has no {key}"));
             let user = format!("system:serviceaccount:{}:{}", part("namespace")?, part("name")?);
-            granted.extend(rules.iter().map(|rule| Granted { user: user.clone(), rule: rule.clone() }));
+            granted.extend(rules.iter().map(|rule| UserRule { user: user.clone(), rule: rule.clone() }));
         }
     }
     Ok(granted)
@@ -98,14 +98,14 @@ impl Role {
         }
     }
 
-    /// Whether a role that ships allows it. `resource` is a plural, with its subresource after a slash.
-    pub fn may(self, verb: &str, group: &str, resource: &str) -> bool {
-        let says = |listed: &[String], is: &str| listed.iter().any(|one| one == is);
+    /// Returns true if RBAC allows the request. `resource` has the form `pods` or `pods/eviction`.
+    pub fn is_allowed(self, verb: &str, group: &str, resource: &str) -> bool {
+        let contains = |listed: &[String], is: &str| listed.iter().any(|one| one == is);
         self == Self::Admin
             || ROLES
                 .iter()
                 .filter(|granted| granted.user == self.user())
-                .any(|Granted { rule, .. }| says(&rule.verbs, verb) && says(&rule.api_groups, group) && says(&rule.resources, resource))
+                .any(|UserRule { rule, .. }| contains(&rule.verbs, verb) && contains(&rule.api_groups, group) && contains(&rule.resources, resource))
     }
 
     /// Answers a SelfSubjectAccessReview.
@@ -119,7 +119,7 @@ impl Role {
             "" => text("resource").to_owned(),
             sub => format!("{}/{sub}", text("resource")),
         };
-        let allowed = self.may(text("verb"), text("group"), &resource);
+        let allowed = self.is_allowed(text("verb"), text("group"), &resource);
         let mut answer = review.clone();
         answer["kind"] = json!("SelfSubjectAccessReview");
         answer["apiVersion"] = json!("authorization.k8s.io/v1");

@@ -1,12 +1,12 @@
-//! What the server says of itself.
+//! Serves the version and API discovery endpoints.
 
 use super::resource::{RESOURCES, Resource};
 use serde_json::{Value, json};
 
-/// Where a client asks what it may do.
+/// The API group of access reviews.
 const REVIEWS: &str = "authorization.k8s.io/v1";
 
-/// Answers a discovery path; `None` when it is none.
+/// Returns the discovery document, or `None` if `path` is not a discovery endpoint.
 pub(super) fn answer(path: &str) -> Option<Value> {
     let verbs = json!(["create", "delete", "get", "list", "patch", "update", "watch"]);
     match path.trim_end_matches('/') {

@@ -1,13 +1,13 @@
-//! Evicting a pod: deleting it, unless a PodDisruptionBudget says no.
+//! Evicts pods unless a PodDisruptionBudget forbids it.
 
-use super::resource::Place;
+use super::resource::ResourcePath;
 use super::status::Status;
 use crate::store::{ObjectKey, ObjectStore};
 use serde_json::Value;
 use std::sync::Arc;
 
-/// Whether the pod may go. As a real server: two budgets for one pod are an error.
-pub(super) fn check(store: &ObjectStore, place: &Place, pod: &Value) -> Result<(), Status> {
+/// Checks that the pod may be evicted. As in a real server, two budgets for one pod are an error.
+pub(super) fn check(store: &ObjectStore, place: &ResourcePath, pod: &Value) -> Result<(), Status> {
     let namespace = place.namespace.as_deref();
     let budgets = store.list("policy/v1", "PodDisruptionBudget", namespace);
     let mut covering = budgets.iter().filter(|budget| selects(budget, pod));
@@ -15,7 +15,7 @@ pub(super) fn check(store: &ObjectStore, place: &Place, pod: &Value) -> Result<(
     if covering.next().is_some() {
         return Err(Status::internal("This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."));
     }
-    // A pod that is not ready takes nothing from a budget that is kept.
+    // Evicting an unready pod does not reduce the number of healthy pods.
     let pods: Vec<Arc<Value>> = store.list("v1", "Pod", namespace).into_iter().filter(|other| selects(budget, other)).collect();
     let healthy = pods.iter().filter(|pod| is_ready(pod)).count() as i64;
     let needed = needed(budget, pods.len() as i64);
@@ -27,10 +27,9 @@ pub(super) fn check(store: &ObjectStore, place: &Place, pod: &Value) -> Result<(
     Err(Status::disruption_budget(place, &format!("The disruption budget {name} needs {needed} healthy pods and has {healthy} currently")))
 }
 
-/// Removes it.
-pub(super) fn evict(store: &mut ObjectStore, place: &Place) -> Result<(), Status> {
+pub(super) fn evict(store: &mut ObjectStore, place: &ResourcePath) -> Result<(), Status> {
     let (namespace, name) = (place.namespace.as_deref().unwrap_or_default(), place.name.as_deref().unwrap_or_default());
-    store.delete(&ObjectKey::new("v1", "Pod", namespace, name), None).map(drop).map_err(|error| Status::of_store(place.resource, error))
+    store.delete(&ObjectKey::new("v1", "Pod", namespace, name), None).map(drop).map_err(|error| Status::from_store_error(place.resource, error))
 }
 
 fn selects(budget: &Value, pod: &Value) -> bool {
@@ -43,7 +42,7 @@ fn is_ready(pod: &Value) -> bool {
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
-/// Healthy pods that must stay: whole numbers or percentages, rounded up, as the disruption controller does.
+/// Returns the minimum number of healthy pods. Rounds percentages up, as the disruption controller does.
 fn needed(budget: &Value, pods: i64) -> i64 {
     let amount = |value: &Value| {
         let percent = value.as_str().and_then(|text| text.strip_suffix('%')?.parse::<i64>().ok());

@@ -1,9 +1,8 @@
-//! The API server of a simulated cluster: the paths, status codes, versions, dry runs and watches of Kubernetes over the simulator's
-//! store, so that a real client cannot tell.
+//! The API server of a simulated cluster. It implements Kubernetes' paths, status codes, resource versions, dry runs and watches, so that real clients work unchanged.
 //!
-//! Who may do what, and what is admitted, is decided by the files that picket ships: `deploy/kubernetes/rbac.yaml` and `admission.yaml`.
+//! Authorization and admission use the manifests that Picket ships: `deploy/kubernetes/rbac.yaml` and `admission.yaml`.
 //!
-//! Left out on purpose: what an apply no longer names is not removed, protobuf and YAML bodies, subresources but evictions and scales.
+//! Not supported: removal of fields that an apply omits, protobuf and YAML bodies, and subresources other than `eviction` and `scale`.
 
 mod access;
 mod admission;
@@ -17,7 +16,7 @@ mod scale;
 mod selector;
 mod server;
 mod status;
-mod trouble;
+mod faults;
 mod validation;
 mod watch;
 
@@ -25,7 +24,7 @@ mod watch;
 mod tests;
 
 pub use access::ApiTokens;
-pub use trouble::Trouble;
+pub use faults::ApiFaults;
 
 use crate::SimCluster;
 use access::Credentials;
@@ -33,25 +32,25 @@ use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use std::sync::{Arc, Mutex};
 
-/// Largest body of a request, as in a real API server.
+/// The same limit as in a real API server.
 const BODY_BYTES_MAX: usize = 3 << 20;
 
 /// Serves one cluster's API to an observer and an actuator.
 pub fn router(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens) -> Router {
-    build(cluster, Credentials { tokens, admin: None }, Trouble::default())
+    build(cluster, Credentials { tokens, admin: None }, ApiFaults::default())
 }
 
-/// Serves it to a person too, who may do everything and whom the fence does not bind.
+/// Same as [`router`], with an administrator who has all permissions and is not subject to the fence.
 pub fn router_with_admin(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens, admin_token: String) -> Router {
-    router_with_trouble(cluster, tokens, admin_token, Trouble::default())
+    router_with_faults(cluster, tokens, admin_token, ApiFaults::default())
 }
 
-/// The same, with trouble that a test switches on.
-pub fn router_with_trouble(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens, admin_token: String, trouble: Trouble) -> Router {
-    build(cluster, Credentials { tokens, admin: Some(admin_token) }, trouble)
+/// Same as [`router_with_admin`], with faults that a test can inject.
+pub fn router_with_faults(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens, admin_token: String, faults: ApiFaults) -> Router {
+    build(cluster, Credentials { tokens, admin: Some(admin_token) }, faults)
 }
 
-fn build(cluster: Arc<Mutex<SimCluster>>, credentials: Credentials, trouble: Trouble) -> Router {
-    let state = server::Server { cluster, credentials: Arc::new(credentials), trouble };
+fn build(cluster: Arc<Mutex<SimCluster>>, credentials: Credentials, faults: ApiFaults) -> Router {
+    let state = server::Server { cluster, credentials: Arc::new(credentials), faults };
     Router::new().fallback(server::serve).layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).with_state(state)
 }

@@ -1,14 +1,13 @@
-//! Who owns which field: `metadata.managedFields`, as server-side apply keeps it (Kubernetes, "Server-Side Apply"). A field that is applied
-//! with another value than its owner gave it is a conflict, unless the change is forced.
+//! Tracks field ownership in `metadata.managedFields` (Kubernetes, "Server-Side Apply"). An apply that changes another manager's field is a conflict unless it is forced.
 
 use super::patch::merge_key;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Steps from the root to a field, as `fieldsV1` writes them: `f:spec`, `k:{"name":"cart"}`.
+/// The path of a field in `fieldsV1` notation: `f:spec`, `k:{"name":"cart"}`.
 type Path = Vec<String>;
 
-/// Who writes, and how.
+/// The field manager and operation of a write.
 #[derive(Copy, Clone)]
 pub(super) struct Writer<'a> {
     pub manager: &'a str,
@@ -30,8 +29,7 @@ impl Operation {
     }
 }
 
-/// What no manager owns.
-const NOBODYS: [&str; 7] = ["name", "namespace", "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"];
+const UNMANAGED_METADATA: [&str; 7] = ["name", "namespace", "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"];
 
 /// The fields of an object with their values.
 fn fields(object: &Value) -> BTreeMap<Path, Value> {
@@ -40,7 +38,7 @@ fn fields(object: &Value) -> BTreeMap<Path, Value> {
     for (key, value) in map.iter().filter(|(key, _)| !matches!(key.as_str(), "apiVersion" | "kind" | "status")) {
         match value {
             Value::Object(metadata) if key == "metadata" => {
-                for (key, value) in metadata.iter().filter(|(key, _)| !NOBODYS.contains(&key.as_str())) {
+                for (key, value) in metadata.iter().filter(|(key, _)| !UNMANAGED_METADATA.contains(&key.as_str())) {
                     collect(vec!["f:metadata".to_owned()], key, value, &mut found);
                 }
             }
@@ -52,24 +50,24 @@ fn fields(object: &Value) -> BTreeMap<Path, Value> {
 
 fn collect(mut at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Value>) {
     at.push(format!("f:{key}"));
-    below(at, key, value, found);
+    collect_children(at, key, value, found);
 }
 
-fn below(at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Value>) {
+fn collect_children(at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Value>) {
     match (value, merge_key(key)) {
         (Value::Object(map), _) if !map.is_empty() => map.iter().for_each(|(key, value)| collect(at.clone(), key, value, found)),
         (Value::Array(entries), Some(by)) if !entries.is_empty() && entries.iter().all(|entry| entry.get(by).is_some()) => {
             for entry in entries {
                 let mut at = at.clone();
                 at.push(format!("k:{}", json!({ by: entry[by] })));
-                below(at, "", entry, found);
+                collect_children(at, "", entry, found);
             }
         }
         _ => drop(found.insert(at, value.clone())),
     }
 }
 
-/// Of each manager and operation, the fields.
+/// Returns the owned fields by manager and operation.
 fn owners(object: &Value) -> BTreeMap<(String, String), BTreeSet<Path>> {
     let entries = object["metadata"]["managedFields"].as_array().into_iter().flatten();
     let text = |entry: &Value, key: &str| entry[key].as_str().unwrap_or_default().to_owned();
@@ -95,7 +93,7 @@ fn read(node: &Value, at: &mut Path, paths: &mut BTreeSet<Path>) {
     }
 }
 
-fn written(paths: &BTreeSet<Path>) -> Value {
+fn to_fields_v1(paths: &BTreeSet<Path>) -> Value {
     let mut root = Value::Object(Map::new());
     for path in paths {
         let mut node = &mut root;
@@ -109,20 +107,20 @@ fn written(paths: &BTreeSet<Path>) -> Value {
     root
 }
 
-/// Puts on record who owns what once `new` stands in place of `old`. `applied` is what was applied, for an apply.
+/// Updates the `managedFields` of `new`, which replaces `old`. For an apply, `applied` is the request body.
 ///
 /// # Errors
-/// Every field of `applied` that another manager owns with another value, by the manager's name.
-pub(super) fn settle(
+/// Returns the manager and path of every field that conflicts with `applied`.
+pub(super) fn update_owners(
     writer: Writer<'_>,
     old: Option<&Value>,
     new: &mut Value,
     applied: Option<&Value>,
 ) -> Result<(), Vec<(String, String)>> {
     let (before, after) = (old.map(fields).unwrap_or_default(), fields(new));
-    // What the writer says of it counts, so that a manager can give up what it owns; a write that says nothing leaves it as it was.
-    let said = owners(new);
-    let mut owners = if said.is_empty() { old.map(owners).unwrap_or_default() } else { said };
+    // `managedFields` in the request take precedence, so that a manager can give up ownership. Without them, the old owners remain.
+    let requested = owners(new);
+    let mut owners = if requested.is_empty() { old.map(owners).unwrap_or_default() } else { requested };
     let me = (writer.manager.to_owned(), writer.operation.as_str().to_owned());
     let changed: BTreeSet<Path> =
         after.iter().filter(|(path, value)| before.get(*path) != Some(*value)).map(|(path, _)| path.clone()).collect();
@@ -147,7 +145,7 @@ pub(super) fn settle(
     }
     let version = new["apiVersion"].clone();
     let entries = owners.iter().filter(|(_, paths)| !paths.is_empty()).map(|((manager, operation), paths)| {
-        json!({"manager": manager, "operation": operation, "apiVersion": version, "fieldsType": "FieldsV1", "fieldsV1": written(paths)})
+        json!({"manager": manager, "operation": operation, "apiVersion": version, "fieldsType": "FieldsV1", "fieldsV1": to_fields_v1(paths)})
     });
     new["metadata"]["managedFields"] = entries.collect();
     Ok(())
@@ -158,11 +156,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_written_and_read_back() {
+    fn field_paths_round_trip() {
         let object = json!({"kind": "Deployment", "metadata": {"name": "cart", "annotations": {"a.b/c": "1"}},
             "spec": {"replicas": 3, "template": {"spec": {"containers": [{"name": "cart", "args": ["x"]}]}}}});
         let paths: BTreeSet<Path> = fields(&object).into_keys().collect();
-        let tree = written(&paths);
+        let tree = to_fields_v1(&paths);
         assert_eq!(tree["f:spec"]["f:replicas"], json!({}));
         assert_eq!(tree["f:spec"]["f:template"]["f:spec"]["f:containers"]["k:{\"name\":\"cart\"}"]["f:args"], json!({}));
         assert!(tree["f:metadata"].get("f:name").is_none());

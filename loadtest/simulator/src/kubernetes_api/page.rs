@@ -1,6 +1,6 @@
-//! Lists, page by page.
+//! Serves paginated lists.
 
-use super::resource::{Place, Resource};
+use super::resource::{ResourcePath, Resource};
 use super::selector::Selector;
 use super::server::{Parameters, selector};
 use super::status::Status;
@@ -13,23 +13,23 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};
 
-/// Of the form of [`Continue`].
+/// Format version of [`ContinueToken`].
 const VERSION: &str = "meta.k8s.io/v1";
 
-/// Where a list goes on: clients keep it as they get it.
+/// The position at which a list continues. It is opaque to clients.
 #[derive(Debug, Deserialize, Serialize)]
-struct Continue {
+struct ContinueToken {
     #[serde(default)]
     v: String,
     /// The version that all pages of the list show.
     #[serde(default)]
     rv: u64,
-    /// Namespace and name of the last object before.
+    /// Namespace and name of the last object on the previous page.
     #[serde(default)]
     after: (String, String),
 }
 
-impl Continue {
+impl ContinueToken {
     fn read(text: &str) -> Result<Self, Status> {
         let refused = |why: String| Status::bad_request(format!("invalid continue token: continue key is not valid: {why}"));
         let decoded = URL_SAFE_NO_PAD.decode(text).map_err(|error| refused(error.to_string()))?;
@@ -45,26 +45,25 @@ impl Continue {
     }
 }
 
-/// Whether a client asked for the metadata of objects alone.
+/// Returns true if the client requested only metadata.
 pub(super) fn wants_metadata(headers: &HeaderMap) -> bool {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    // The first format that is understood counts.
+    // The first supported format takes precedence.
     accepted.split(',').next().is_some_and(|first| first.contains("as=PartialObjectMetadata"))
 }
 
-/// An object's metadata, as an object of its own.
+/// Converts an object to `PartialObjectMetadata`.
 pub(super) fn metadata_of(object: &Value) -> Value {
     json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": object["metadata"]})
 }
 
-/// Answers a list.
-pub(super) fn list(store: &ObjectStore, place: &Place, parameters: &Parameters, headers: &HeaderMap) -> Result<Response, Status> {
+pub(super) fn list(store: &ObjectStore, place: &ResourcePath, parameters: &Parameters, headers: &HeaderMap) -> Result<Response, Status> {
     let selector = selector(parameters)?;
     let limit = match parameters.get("limit").map(String::as_str) {
         None | Some("" | "0") => usize::MAX,
         Some(text) => text.parse().map_err(|_| Status::bad_request(format!("limit: Invalid value: \"{text}\"")))?,
     };
-    let from = parameters.get("continue").filter(|text| !text.is_empty()).map(|text| Continue::read(text)).transpose()?;
+    let from = parameters.get("continue").filter(|text| !text.is_empty()).map(|text| ContinueToken::read(text)).transpose()?;
     let version = from.as_ref().map_or(store.revision(), |from| from.rv);
     if store.events_after(version).is_err() {
         let why = "The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter.";
@@ -73,7 +72,7 @@ pub(super) fn list(store: &ObjectStore, place: &Place, parameters: &Parameters, 
     let resource = place.resource;
     let objects = store.list(&resource.api_version(), resource.kind, place.namespace.as_deref());
     let (page, left) = page_of(&objects, &selector, from.as_ref(), limit);
-    let next = page.last().filter(|_| left > 0).map(|last| Continue { v: VERSION.into(), rv: version, after: key(last) }.text());
+    let next = page.last().filter(|_| left > 0).map(|last| ContinueToken { v: VERSION.into(), rv: version, after: key(last) }.text());
     let only_metadata = wants_metadata(headers);
     let mut metadata = json!({"resourceVersion": version.to_string()});
     if let Some(next) = next {
@@ -103,7 +102,7 @@ fn key(object: &Value) -> (String, String) {
 fn page_of<'a>(
     objects: &'a [std::sync::Arc<Value>],
     selector: &Selector,
-    from: Option<&Continue>,
+    from: Option<&ContinueToken>,
     limit: usize,
 ) -> (Vec<&'a Value>, usize) {
     let is_after = |object: &&Value| from.is_none_or(|from| key(object) > from.after);
@@ -112,7 +111,7 @@ fn page_of<'a>(
     (page, selected.count())
 }
 
-/// Written from the store's own objects: lists are most of what a watched cluster is asked for.
+/// Borrows the store's objects to avoid copies, because most requests to an observed cluster are lists.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct List<'a> {
@@ -131,7 +130,7 @@ impl Serialize for Entry<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Metadata(object) => metadata_of(object).serialize(serializer),
-            // An entry of a list does not name its type: the list does.
+            // Only the list has `kind` and `apiVersion`, not its items.
             Self::Whole(Value::Object(fields)) => {
                 serializer.collect_map(fields.iter().filter(|(name, _)| *name != "kind" && *name != "apiVersion"))
             }

@@ -1,4 +1,4 @@
-//! The four kinds of patch.
+//! Implements JSON patch, merge patch, strategic merge patch and the merge of server-side apply.
 
 use serde_json::{Map, Value};
 
@@ -18,7 +18,7 @@ pub(super) fn merge(target: &mut Value, patch: &Value) {
     map_of(target);
 }
 
-/// The value as a map; anything else becomes an empty one.
+/// Returns the value as a map. Replaces a value of another type with an empty map.
 fn map_of(value: &mut Value) -> &mut Map<String, Value> {
     if !value.is_object() {
         *value = Value::Object(Map::new());
@@ -29,7 +29,7 @@ fn map_of(value: &mut Value) -> &mut Map<String, Value> {
     }
 }
 
-/// By which key Kubernetes' types merge the entries of a list; `None`: the list is replaced.
+/// Returns the key by which Kubernetes merges this list, or `None` if it replaces the list.
 pub(super) fn merge_key(field: &str) -> Option<&'static str> {
     match field {
         "containers" | "initContainers" | "ephemeralContainers" | "env" | "volumes" | "imagePullSecrets" => Some("name"),
@@ -92,9 +92,9 @@ fn merge_list(present: &mut Vec<Value>, entries: &[Value], by: &str) {
 /// Why a JSON patch was not applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PatchError {
-    /// It is none: 400.
+    /// The patch is not a valid JSON patch (400).
     Malformed(String),
-    /// A test failed or a path leads nowhere: 422.
+    /// A `test` operation failed or a path does not exist (422).
     DoesNotApply(String),
 }
 
@@ -140,10 +140,10 @@ fn apply(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
         }
         "test" => {
             let wanted = value()?;
-            let stands = target.pointer(path).ok_or_else(|| nowhere(path))?;
-            if *stands == wanted { Ok(()) } else { Err(PatchError::DoesNotApply(format!("testing value {path} failed"))) }
+            let stored = target.pointer(path).ok_or_else(|| nowhere(path))?;
+            if *stored == wanted { Ok(()) } else { Err(PatchError::DoesNotApply(format!("testing value {path} failed"))) }
         }
-        other => Err(PatchError::Malformed(format!("`{other}` is no operation"))),
+        other => Err(PatchError::Malformed(format!("unknown operation `{other}`"))),
     }
 }
 
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_json_patch_is_all_or_nothing() {
+    fn json_patch_is_atomic() {
         let start = json!({"a": [1, 2], "b": {"c~d": 1}});
         let mut object = start.clone();
         let failing = json!([{"op": "add", "path": "/a/-", "value": 3}, {"op": "test", "path": "/b/c~0d", "value": 2}]);

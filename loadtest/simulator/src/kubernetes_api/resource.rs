@@ -1,4 +1,4 @@
-//! Which resources there are, and what a path names.
+//! Lists the served resources and parses request paths.
 
 /// A kind of object and its name in paths.
 #[derive(Debug, PartialEq, Eq)]
@@ -65,29 +65,28 @@ impl Resource {
         if self.group.is_empty() { self.version.to_owned() } else { format!("{}/{}", self.group, self.version) }
     }
 
-    /// As messages write it: `deployments.apps`.
+    /// Returns the name used in messages, such as `deployments.apps`.
     pub fn qualified(&self) -> String {
         if self.group.is_empty() { self.plural.to_owned() } else { format!("{}.{}", self.plural, self.group) }
     }
 }
 
-/// What a path names: a collection, an object, or a part of it that has a path of its own.
+/// A parsed request path, which refers to a collection, an object or a subresource.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct ResourcePath {
     pub resource: &'static Resource,
-    /// `None`: all namespaces, or an object that is in none.
+    /// `None` for all namespaces or a cluster-scoped object.
     pub namespace: Option<String>,
-    /// `None`: the collection.
+    /// `None` for a collection.
     pub name: Option<String>,
     pub subresource: Option<Subresource>,
 }
 
-/// A part of an object that is written by itself.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) enum Subresource {
-    /// Of a pod.
+    /// Served only for pods.
     Eviction,
-    /// Of a deployment.
+    /// Served only for Deployments.
     Scale,
 }
 
@@ -108,8 +107,8 @@ impl Subresource {
     }
 }
 
-impl Place {
-    /// Reads a path; `None` when it names nothing that is served.
+impl ResourcePath {
+    /// Parses a path. Returns `None` if the resource is not served.
     pub fn of(path: &str) -> Option<Self> {
         let mut steps = path.trim_matches('/').split('/');
         let (group, version) = match steps.next()? {
@@ -136,8 +135,8 @@ impl Place {
         })
     }
 
-    /// As a role's rule names it: `deployments`, `pods/eviction`.
-    pub fn in_rules(&self) -> String {
+    /// Returns the name used in RBAC rules, such as `deployments` or `pods/eviction`.
+    pub fn rule_name(&self) -> String {
         match self.subresource {
             Some(sub) => format!("{}/{}", self.resource.plural, sub.as_str()),
             None => self.resource.plural.to_owned(),
@@ -150,12 +149,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_name_objects_and_collections() {
-        let place = Place::of("/apis/apps/v1/namespaces/shop/deployments/cart").unwrap();
+    fn parses_object_and_collection_paths() {
+        let place = ResourcePath::of("/apis/apps/v1/namespaces/shop/deployments/cart").unwrap();
         assert_eq!((place.resource.kind, place.namespace.as_deref(), place.name.as_deref()), ("Deployment", Some("shop"), Some("cart")));
-        assert_eq!(Place::of("/api/v1/pods").unwrap().namespace, None);
-        assert_eq!(Place::of("/api/v1/namespaces/shop/pods/a/eviction").unwrap().in_rules(), "pods/eviction");
-        let place = Place::of("/api/v1/namespaces/shop").unwrap();
+        assert_eq!(ResourcePath::of("/api/v1/pods").unwrap().namespace, None);
+        assert_eq!(ResourcePath::of("/api/v1/namespaces/shop/pods/a/eviction").unwrap().rule_name(), "pods/eviction");
+        let place = ResourcePath::of("/api/v1/namespaces/shop").unwrap();
         assert_eq!((place.resource.kind, place.namespace, place.name.as_deref()), ("Namespace", None, Some("shop")));
         for nothing in [
             "/",
@@ -166,7 +165,7 @@ mod tests {
             "/api/v1/namespaces//pods",
             "/api/v1/namespaces/shop/namespaces",
         ] {
-            assert_eq!(Place::of(nothing), None, "{nothing}");
+            assert_eq!(ResourcePath::of(nothing), None, "{nothing}");
         }
     }
 }

@@ -1,8 +1,7 @@
-//! The `scale` subresource of a deployment: its number of replicas as an object of its own, without annotations.
+//! The `scale` subresource of a Deployment. It contains the replica count and has no annotations.
 
 use serde_json::{Value, json};
 
-/// As it is read.
 pub(super) fn of(deployment: &Value) -> Value {
     let metadata = &deployment["metadata"];
     json!({
@@ -16,8 +15,8 @@ pub(super) fn of(deployment: &Value) -> Value {
     })
 }
 
-/// The deployment with what was written to its scale.
-pub(super) fn onto(deployment: &Value, scale: &Value) -> Value {
+/// Returns the Deployment with the replica count of `scale`.
+pub(super) fn apply_to(deployment: &Value, scale: &Value) -> Value {
     let mut new = deployment.clone();
     new["spec"]["replicas"] = scale["spec"]["replicas"].clone();
     if let Some(version) = scale["metadata"]["resourceVersion"].as_str() {

@@ -3,7 +3,6 @@
 use super::status::Status;
 use serde_json::Value;
 
-/// One requirement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Requirement {
     In(String, Vec<String>),
@@ -12,11 +11,11 @@ enum Requirement {
     Missing(String),
 }
 
-/// What a list or a watch is narrowed to.
+/// The filter of a list or watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Selector {
     labels: Vec<Requirement>,
-    /// Pointers to fields, equal or not.
+    /// JSON pointer, value, and whether the field must equal the value or differ from it.
     fields: Vec<(&'static str, String, bool)>,
 }
 
@@ -103,7 +102,7 @@ fn field(text: &str) -> Result<(&'static str, String, bool), Status> {
     match name {
         "metadata.name" => Ok(("/metadata/name", value.to_owned(), equal)),
         "metadata.namespace" => Ok(("/metadata/namespace", value.to_owned(), equal)),
-        // Of events.
+        // A field of events.
         "type" => Ok(("/type", value.to_owned(), equal)),
         other => Err(Status::bad_request(format!("field label not supported: {other}"))),
     }
@@ -115,7 +114,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn selectors_select() {
+    fn matches_labels_and_fields() {
         let object = json!({"metadata": {"name": "a", "namespace": "shop", "labels": {"app": "cart", "picket.dev/tier": "1"}}});
         let selects = |labels: &str| Selector::parse(Some(labels), None).unwrap().matches(&object);
         for yes in ["app=cart", "app==cart,picket.dev/tier", "app in (pay, cart)", "app notin (pay,db),!x", "app!=pay", ""] {

@@ -1,12 +1,12 @@
-//! Answers requests.
+//! Routes and handles API requests.
 
 use super::access::{Credentials, Role};
 use super::ownership::{self, Operation, Writer};
 use super::patch::{self, PatchError};
-use super::resource::{Place, Subresource};
+use super::resource::{ResourcePath, Subresource};
 use super::selector::Selector;
 use super::status::{Status, details};
-use super::trouble::Trouble;
+use super::faults::ApiFaults;
 use super::{admission, discovery, eviction, page, scale, validation, watch};
 use crate::SimCluster;
 use crate::store::{ObjectKey, ObjectStore};
@@ -23,11 +23,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub(super) struct Server {
     pub cluster: Arc<Mutex<SimCluster>>,
     pub credentials: Arc<Credentials>,
-    pub trouble: Trouble,
+    pub faults: ApiFaults,
 }
 
 impl Server {
-    /// No request holds it across an await, and the store is whole between its statements: a panic elsewhere does no harm.
+    /// Ignores poisoning: no request holds the lock across an await, and the store is consistent between its operations.
     pub fn lock(&self) -> MutexGuard<'_, SimCluster> {
         self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -36,7 +36,7 @@ impl Server {
 /// The query of a request.
 pub(super) type Parameters = HashMap<String, String>;
 
-/// Every request comes here.
+/// The handler for all paths.
 pub(super) async fn serve(State(server): State<Server>, method: Method, uri: Uri, headers: HeaderMap, body: Bytes) -> Response {
     match answer(&server, &method, &uri, &headers, &body) {
         Ok(response) => response,
@@ -50,7 +50,7 @@ fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body
         return Ok("ok".into_response());
     }
     let role = server.credentials.authenticate(headers)?;
-    if server.trouble.has_expired(headers) {
+    if server.faults.has_expired(headers) {
         return Err(Status::unauthorized());
     }
     let Query(parameters) =
@@ -66,7 +66,7 @@ fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body
     {
         return Ok(axum::Json(answer).into_response());
     }
-    let place = Place::of(path).ok_or_else(Status::no_such_path)?;
+    let place = ResourcePath::of(path).ok_or_else(Status::no_such_path)?;
     let watches = matches!(parameters.get("watch").map(String::as_str), Some("true" | "1"));
     let verb = match (method, &place.name) {
         (&Method::GET, Some(_)) if place.subresource != Some(Subresource::Eviction) => "get",
@@ -80,7 +80,7 @@ fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body
         (&Method::DELETE, Some(_)) if place.subresource.is_none() => "delete",
         _ => return Err(Status::method_not_allowed()),
     };
-    if !role.may(verb, place.resource.group, &place.in_rules()) {
+    if !role.is_allowed(verb, place.resource.group, &place.rule_name()) {
         return Err(Status::forbidden(role.user(), verb, &place));
     }
     match verb {
@@ -93,7 +93,7 @@ fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body
             let store = &mut cluster.store;
             match verb {
                 "create" if place.subresource.is_some() => write.evict(store, &parse(body)?),
-                "create" => write.create(store, parse(body)?, write.writes()),
+                "create" => write.create(store, parse(body)?, write.writer()),
                 "update" => write.update(store, parse(body)?),
                 "patch" => write.patch(store, headers, &parameters, body),
                 _ => write.delete(store, body),
@@ -106,7 +106,7 @@ fn parse(body: &[u8]) -> Result<Value, Status> {
     serde_json::from_slice(body).map_err(|e| Status::bad_request(format!("the body is not JSON, which is all that this server reads: {e}")))
 }
 
-/// The field manager: as asked for, else what the client calls itself.
+/// Returns the `fieldManager` parameter, or else the client's name from its user agent.
 fn manager(parameters: &Parameters, headers: &HeaderMap) -> String {
     let agent = headers.get(USER_AGENT).and_then(|value| value.to_str().ok()).unwrap_or("unknown");
     let named = parameters.get("fieldManager").filter(|name| !name.is_empty());
@@ -126,8 +126,8 @@ pub(super) fn selector(parameters: &Parameters) -> Result<Selector, Status> {
     Selector::parse(text("labelSelector"), text("fieldSelector"))
 }
 
-fn get(store: &ObjectStore, place: &Place, headers: &HeaderMap) -> Result<Response, Status> {
-    let object = present(store, place)?;
+fn get(store: &ObjectStore, place: &ResourcePath, headers: &HeaderMap) -> Result<Response, Status> {
+    let object = get_object(store, place)?;
     let shown = match place.subresource {
         Some(Subresource::Scale) => scale::of(&object),
         _ if page::wants_metadata(headers) => page::metadata_of(&object),
@@ -136,12 +136,12 @@ fn get(store: &ObjectStore, place: &Place, headers: &HeaderMap) -> Result<Respon
     Ok(axum::Json(shown).into_response())
 }
 
-fn key(place: &Place) -> ObjectKey {
+fn key(place: &ResourcePath) -> ObjectKey {
     let (namespace, name) = (place.namespace.as_deref().unwrap_or_default(), place.name.as_deref().unwrap_or_default());
     ObjectKey::new(&place.resource.api_version(), place.resource.kind, namespace, name)
 }
 
-fn present(store: &ObjectStore, place: &Place) -> Result<Value, Status> {
+fn get_object(store: &ObjectStore, place: &ResourcePath) -> Result<Value, Status> {
     let key = key(place);
     store.get(&key).map(|object| (**object).clone()).ok_or_else(|| Status::not_found(place.resource, &key.name))
 }
@@ -149,23 +149,23 @@ fn present(store: &ObjectStore, place: &Place) -> Result<Value, Status> {
 /// One write request.
 struct Write<'a> {
     role: Role,
-    place: &'a Place,
+    place: &'a ResourcePath,
     dry_run: bool,
     manager: String,
 }
 
 impl Write<'_> {
-    fn writes(&self) -> Writer<'_> {
+    fn writer(&self) -> Writer<'_> {
         Writer { manager: &self.manager, operation: Operation::Update }
     }
 
     fn create(&self, store: &mut ObjectStore, mut object: Value, writer: Writer<'_>) -> Result<Response, Status> {
-        let name = self.claim_name(&mut object)?;
+        let name = self.set_identity(&mut object)?;
         if object["metadata"]["resourceVersion"].as_str().is_some_and(|v| !v.is_empty()) {
             return Err(Status::bad_request("resourceVersion should not be set on objects to be created"));
         }
-        self.settle(writer, None, &mut object, None)?;
-        let refused = |error| Status::of_store(self.place.resource, error);
+        self.update_owners(writer, None, &mut object, None)?;
+        let refused = |error| Status::from_store_error(self.place.resource, error);
         let checked = store.check_create(object.clone()).map_err(refused)?;
         validation::check(self.place.resource, &name, None, &object)?;
         self.admit(store, "CREATE", &name, None, Some(&object))?;
@@ -174,12 +174,12 @@ impl Write<'_> {
     }
 
     fn update(&self, store: &mut ObjectStore, mut object: Value) -> Result<Response, Status> {
-        let old = present(store, self.place)?;
+        let old = get_object(store, self.place)?;
         if self.place.subresource.is_some() {
             return self.rescale(store, &old, &object);
         }
-        self.claim_name(&mut object)?;
-        self.replace(store, &old, object, self.writes(), None)
+        self.set_identity(&mut object)?;
+        self.replace(store, &old, object, self.writer(), None)
     }
 
     fn patch(&self, store: &mut ObjectStore, headers: &HeaderMap, parameters: &Parameters, body: &[u8]) -> Result<Response, Status> {
@@ -201,7 +201,7 @@ impl Write<'_> {
             _ => return Err(Status::media_type()),
         };
         let change = parse(body)?;
-        let old = present(store, self.place)?;
+        let old = get_object(store, self.place)?;
         let mut new = if self.place.subresource.is_some() { scale::of(&old) } else { old.clone() };
         apply(&mut new, &change).map_err(|error| match error {
             PatchError::Malformed(why) => Status::bad_request(why),
@@ -212,16 +212,16 @@ impl Write<'_> {
         if self.place.subresource.is_some() {
             return self.rescale(store, &old, &new);
         }
-        self.claim_name(&mut new)?;
-        self.replace(store, &old, new, self.writes(), None)
+        self.set_identity(&mut new)?;
+        self.replace(store, &old, new, self.writer(), None)
     }
 
-    /// Policies see the scale, the store its deployment.
+    /// Runs admission on the `Scale` object and stores the change in the Deployment.
     fn rescale(&self, store: &mut ObjectStore, old: &Value, written: &Value) -> Result<Response, Status> {
         let resource = self.place.resource;
         let name = self.place.name.as_deref().unwrap_or_default();
-        let new = scale::onto(old, written);
-        let refused = |error| Status::of_store(resource, error);
+        let new = scale::apply_to(old, written);
+        let refused = |error| Status::from_store_error(resource, error);
         let checked = store.check_replace(new.clone()).map_err(refused)?;
         validation::check(resource, name, Some(old), &new)?;
         self.admit(store, "UPDATE", name, Some(&scale::of(old)), Some(&scale::of(&new)))?;
@@ -230,7 +230,7 @@ impl Write<'_> {
     }
 
     fn evict(&self, store: &mut ObjectStore, eviction: &Value) -> Result<Response, Status> {
-        let pod = present(store, self.place)?;
+        let pod = get_object(store, self.place)?;
         let name = self.place.name.as_deref().unwrap_or_default();
         self.admit(store, "CREATE", name, None, Some(eviction))?;
         eviction::check(store, self.place, &pod)?;
@@ -254,22 +254,22 @@ impl Write<'_> {
         admission::admit(&admission::Review { user, operation, place, name, namespace, old, new })
     }
 
-    fn settle(&self, writer: Writer<'_>, old: Option<&Value>, new: &mut Value, applied: Option<&Value>) -> Result<(), Status> {
-        ownership::settle(writer, old, new, applied).map_err(|conflicts| Status::apply_conflict(self.place, &conflicts))
+    fn update_owners(&self, writer: Writer<'_>, old: Option<&Value>, new: &mut Value, applied: Option<&Value>) -> Result<(), Status> {
+        ownership::update_owners(writer, old, new, applied).map_err(|conflicts| Status::apply_conflict(self.place, &conflicts))
     }
 
-    /// Server-side apply: what is named is set, what is left out stays.
+    /// Handles server-side apply. Sets the given fields and keeps omitted ones.
     fn apply(&self, store: &mut ObjectStore, parameters: &Parameters, mut object: Value) -> Result<Response, Status> {
         if parameters.get("fieldManager").is_none_or(String::is_empty) {
             return Err(Status::bad_request(
                 "PatchOptions.meta.k8s.io \"\" is invalid: fieldManager: Required value: is required for apply patch",
             ));
         }
-        self.claim_name(&mut object)?;
+        self.set_identity(&mut object)?;
         let force = parameters.get("force").is_some_and(|force| force == "true");
-        let writer = Writer { operation: Operation::Apply { force }, ..self.writes() };
-        let Ok(old) = present(store, self.place) else {
-            if !self.role.may("create", self.place.resource.group, self.place.resource.plural) {
+        let writer = Writer { operation: Operation::Apply { force }, ..self.writer() };
+        let Ok(old) = get_object(store, self.place) else {
+            if !self.role.is_allowed("create", self.place.resource.group, self.place.resource.plural) {
                 return Err(Status::forbidden(self.role.user(), "create", self.place));
             }
             return self.create(store, object, writer);
@@ -279,7 +279,7 @@ impl Write<'_> {
         self.replace(store, &old, new, writer, Some(&object))
     }
 
-    /// Conflict first, then what is wrong with the object, then the policy: the order of the real server.
+    /// Checks conflicts, validation and admission, in the same order as a real server.
     fn replace(
         &self,
         store: &mut ObjectStore,
@@ -297,10 +297,10 @@ impl Write<'_> {
                 map.remove("status");
             }
         }
-        let refused = |error| Status::of_store(resource, error);
+        let refused = |error| Status::from_store_error(resource, error);
         let name = self.place.name.as_deref().unwrap_or_default();
         store.check_replace(new.clone()).map_err(refused)?;
-        self.settle(writer, Some(old), &mut new, applied)?;
+        self.update_owners(writer, Some(old), &mut new, applied)?;
         let checked = store.check_replace(new.clone()).map_err(refused)?;
         validation::check(resource, name, Some(old), &new)?;
         validation::check_growth(store, resource, name, old, &new)?;
@@ -309,26 +309,26 @@ impl Write<'_> {
         Ok(axum::Json(made).into_response())
     }
 
-    /// The namespace that the object is in, as it stands.
+    /// Returns the current state of the object's namespace.
     fn namespace(&self, store: &ObjectStore) -> Option<Arc<Value>> {
         store.get(&ObjectKey::new("v1", "Namespace", "", self.place.namespace.as_deref()?)).cloned()
     }
 
     fn delete(&self, store: &mut ObjectStore, body: &[u8]) -> Result<Response, Status> {
         let options = if body.is_empty() { Value::Null } else { parse(body)? };
-        let old = present(store, self.place)?;
+        let old = get_object(store, self.place)?;
         let wanted = |field: &str| options["preconditions"][field].as_str();
-        let stands = |field: &str| old["metadata"][field].as_str();
+        let stored = |field: &str| old["metadata"][field].as_str();
         for field in ["uid", "resourceVersion"] {
-            if let Some(said) = wanted(field).filter(|said| Some(*said) != stands(field)) {
-                let is = stands(field).unwrap_or_default().to_owned();
-                let conflict = crate::store::StoreError::Conflict { key: key(self.place), is, said: said.to_owned() };
-                return Err(Status::of_store(self.place.resource, conflict));
+            if let Some(requested) = wanted(field).filter(|requested| Some(*requested) != stored(field)) {
+                let current = stored(field).unwrap_or_default().to_owned();
+                let conflict = crate::store::StoreError::Conflict { key: key(self.place), current, requested: requested.to_owned() };
+                return Err(Status::from_store_error(self.place.resource, conflict));
             }
         }
         self.admit(store, "DELETE", self.place.name.as_deref().unwrap_or_default(), Some(&old), None)?;
         if !self.dry_run {
-            store.delete(&key(self.place), None).map_err(|error| Status::of_store(self.place.resource, error))?;
+            store.delete(&key(self.place), None).map_err(|error| Status::from_store_error(self.place.resource, error))?;
         }
         let mut details = details(self.place.resource.group, self.place.resource.plural, self.place.name.as_deref());
         details["uid"] = old["metadata"]["uid"].clone();
@@ -336,41 +336,41 @@ impl Write<'_> {
         Ok(axum::Json(done).into_response())
     }
 
-    /// Makes the object bear the type, namespace and name of the path; an object that says otherwise is refused.
-    fn claim_name(&self, object: &mut Value) -> Result<String, Status> {
+    /// Sets the object's type, namespace and name from the path, and returns the name. Rejects an object that contradicts the path.
+    fn set_identity(&self, object: &mut Value) -> Result<String, Status> {
         let (resource, api_version) = (self.place.resource, self.place.resource.api_version());
         if !object.is_object() || !(object["metadata"].is_object() || object["metadata"].is_null()) {
             return Err(Status::bad_request("the body is not an object of Kubernetes"));
         }
         for (field, wanted) in [("kind", resource.kind), ("apiVersion", api_version.as_str())] {
             match object[field].as_str() {
-                Some(said) if said != wanted => {
-                    return Err(Status::bad_request(format!("{field} in the body is {said}, the path is of {wanted}")));
+                Some(requested) if requested != wanted => {
+                    return Err(Status::bad_request(format!("{field} in the body is {requested}, the path is of {wanted}")));
                 }
                 _ => object[field] = json!(wanted),
             }
         }
         let namespace = self.place.namespace.clone().unwrap_or_default();
         match object["metadata"]["namespace"].as_str() {
-            Some(said) if said != namespace => {
+            Some(requested) if requested != namespace => {
                 return Err(Status::bad_request(format!(
-                    "the namespace of the provided object does not match the namespace sent on the request ({said}, {namespace})"
+                    "the namespace of the provided object does not match the namespace sent on the request ({requested}, {namespace})"
                 )));
             }
             _ if resource.namespaced => object["metadata"]["namespace"] = json!(namespace),
             _ => {}
         }
-        let said = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+        let requested = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
         match &self.place.name {
-            Some(name) if !said.is_empty() && said != *name => {
-                Err(Status::bad_request(format!("the name of the object ({said}) does not match the name on the URL ({name})")))
+            Some(name) if !requested.is_empty() && requested != *name => {
+                Err(Status::bad_request(format!("the name of the object ({requested}) does not match the name on the URL ({name})")))
             }
             Some(name) => {
                 object["metadata"]["name"] = json!(name);
                 Ok(name.clone())
             }
-            None if said.is_empty() => Err(Status::invalid(resource, "", "metadata.name", "Required value: name is required")),
-            None => Ok(said),
+            None if requested.is_empty() => Err(Status::invalid(resource, "", "metadata.name", "Required value: name is required")),
+            None => Ok(requested),
         }
     }
 }

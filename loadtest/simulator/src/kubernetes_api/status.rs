@@ -1,12 +1,11 @@
-//! `Status`: how a Kubernetes API server says no.
+//! Builds the `Status` objects with which a Kubernetes API server reports errors.
 
-use super::resource::{Place, Resource};
+use super::resource::{ResourcePath, Resource};
 use crate::store::StoreError;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
-/// A refusal.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Status {
     pub code: u16,
@@ -15,7 +14,7 @@ pub(super) struct Status {
     pub details: Option<Value>,
 }
 
-/// What a refusal is about; what is empty is left out.
+/// Returns the `details` of a status, omitting empty fields.
 pub(super) fn details(group: &str, kind: &str, name: Option<&str>) -> Value {
     let fields = [("name", name.unwrap_or_default()), ("group", group), ("kind", kind)];
     fields.into_iter().filter(|(_, text)| !text.is_empty()).map(|(field, text)| (field.to_owned(), json!(text))).collect()
@@ -56,8 +55,8 @@ impl Status {
         )
     }
 
-    pub fn forbidden(user: &str, verb: &str, place: &Place) -> Self {
-        let (group, plural) = (place.resource.group, place.in_rules());
+    pub fn forbidden(user: &str, verb: &str, place: &ResourcePath) -> Self {
+        let (group, plural) = (place.resource.group, place.rule_name());
         let scope = place.namespace.as_ref().map_or_else(|| "at the cluster scope".to_owned(), |n| format!("in the namespace \"{n}\""));
         let name = place.name.as_ref().map(|name| format!(" \"{name}\"")).unwrap_or_default();
         let message = format!(
@@ -67,7 +66,7 @@ impl Status {
         Self::new(403, "Forbidden", message).about(place.resource, place.name.as_deref())
     }
 
-    /// As an admission plugin of the server refuses.
+    /// 403 in the format of a built-in admission plugin.
     pub fn forbidden_because(resource: &Resource, name: &str, why: &str) -> Self {
         Self::new(403, "Forbidden", format!("{} \"{name}\" is forbidden: {why}", resource.qualified())).about(resource, Some(name))
     }
@@ -90,7 +89,7 @@ impl Status {
         Self::new(422, "Invalid", message)
     }
 
-    /// As a ValidatingAdmissionPolicy denies.
+    /// 422 in the format of a ValidatingAdmissionPolicy.
     pub fn denied_by_policy(resource: &Resource, name: &str, policy: &str, why: &str) -> Self {
         let message = format!(
             "{} \"{name}\" is forbidden: ValidatingAdmissionPolicy '{policy}' with binding '{policy}' denied request: {why}",
@@ -107,8 +106,8 @@ impl Status {
         Self::new(500, "InternalError", message)
     }
 
-    /// An eviction that a budget forbids: 429 with a cause, and no word of when to try again.
-    pub fn disruption_budget(place: &Place, cause: &str) -> Self {
+    /// 429 for an eviction that a budget forbids. It has a cause but no `retryAfterSeconds`.
+    pub fn disruption_budget(place: &ResourcePath, cause: &str) -> Self {
         let message = "Cannot evict pod as it would violate the pod's disruption budget.";
         let mut status = Self::new(429, "TooManyRequests", message).about(place.resource, place.name.as_deref());
         if let Some(details) = &mut status.details {
@@ -121,8 +120,8 @@ impl Status {
         Self::new(410, "Expired", why)
     }
 
-    /// Fields that others own, by the owner's name: 409 with a cause for each.
-    pub fn apply_conflict(place: &Place, conflicts: &[(String, String)]) -> Self {
+    /// 409 with one cause for each conflicting manager and field.
+    pub fn apply_conflict(place: &ResourcePath, conflicts: &[(String, String)]) -> Self {
         let causes = conflicts.iter().map(
             |(manager, field)| json!({"reason": "FieldManagerConflict", "message": format!("conflict with \"{manager}\""), "field": field}),
         );
@@ -134,8 +133,7 @@ impl Status {
         status
     }
 
-    /// What the store says no to.
-    pub fn of_store(resource: &Resource, error: StoreError) -> Self {
+    pub fn from_store_error(resource: &Resource, error: StoreError) -> Self {
         let qualified = resource.qualified();
         match error {
             StoreError::NotFound(key) => Self::not_found(resource, &key.name),
@@ -170,7 +168,7 @@ impl Status {
 
 impl IntoResponse for Status {
     fn into_response(self) -> Response {
-        // Every code above is a valid one.
+        // All constructors use valid status codes.
         let code = StatusCode::from_u16(self.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         (code, axum::Json(self.body())).into_response()
     }

@@ -1,4 +1,4 @@
-//! What an API server checks of the objects that picket changes. 400 for the wrong type, 422 for the wrong value.
+//! Validates the kinds of objects that Picket changes. A wrong type gives 400, and a wrong value gives 422.
 
 use super::resource::Resource;
 use super::status::Status;
@@ -6,10 +6,10 @@ use crate::quantity;
 use crate::store::{ObjectKey, ObjectStore};
 use serde_json::Value;
 
-/// Names and values of all annotations of an object.
+/// Maximum total size of an object's annotation keys and values.
 const ANNOTATIONS_BYTES_MAX: usize = 262_144;
 
-/// Checks an object that is to be stored; `old` is what stands.
+/// Validates an object before it is stored. `old` is the current version.
 pub(super) fn check(resource: &Resource, name: &str, old: Option<&Value>, new: &Value) -> Result<(), Status> {
     for field in ["labels", "annotations"] {
         let entries = &new["metadata"][field];
@@ -142,7 +142,7 @@ fn claim(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&Value>
         return invalid("spec.resources.requests.storage", "must be greater than zero");
     }
     let Some(old) = old else { return Ok(()) };
-    if size(old).is_some_and(|stands| wanted < stands) {
+    if size(old).is_some_and(|stored| wanted < stored) {
         return invalid("spec.resources.requests.storage", "field can not be less than previous value");
     }
     let rest = |claim: &Value| {
@@ -162,7 +162,7 @@ fn claim(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&Value>
     Ok(())
 }
 
-/// A volume grows only where its storage class lets it. A class that is not there is taken to be one that does.
+/// Checks that the storage class allows a volume to grow. An unknown class allows it.
 pub(super) fn check_growth(store: &ObjectStore, resource: &Resource, name: &str, old: &Value, new: &Value) -> Result<(), Status> {
     let size = |claim: &Value| claim.pointer("/spec/resources/requests/storage").cloned();
     if resource.kind != "PersistentVolumeClaim" || size(old) == size(new) {

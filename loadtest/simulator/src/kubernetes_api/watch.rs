@@ -1,7 +1,7 @@
-//! Watches: one JSON line per change, until the client leaves, the time is over, or the changes asked for are no longer kept.
+//! Serves watches as one JSON line per change. A watch ends when the client disconnects, it times out, or its resource version expires.
 
 use super::page;
-use super::resource::Place;
+use super::resource::ResourcePath;
 use super::selector::Selector;
 use super::server::{Parameters, Server, selector};
 use super::status::Status;
@@ -17,7 +17,6 @@ use tokio::time::Instant;
 
 /// A watch without `timeoutSeconds` ends after this long, as in the real server.
 const TIMEOUT_S: u64 = 1800;
-/// Between two bookmarks.
 const BOOKMARK_EVERY: Duration = Duration::from_secs(60);
 /// The last bookmark comes this long before the end of a watch.
 const BOOKMARK_BEFORE_END: Duration = Duration::from_secs(2);
@@ -29,10 +28,10 @@ struct Watch {
     kind: &'static str,
     namespace: Option<String>,
     selector: Selector,
-    /// The last version that was looked at.
-    seen: u64,
-    /// Which objects the client was told of, or would not have been.
-    told: HashMap<ObjectKey, bool>,
+    /// The last resource version that was processed.
+    last_version: u64,
+    /// Whether each known object matched the selector at its last change.
+    matched: HashMap<ObjectKey, bool>,
     lines: VecDeque<Bytes>,
     ends_at: Instant,
     ended: bool,
@@ -41,8 +40,7 @@ struct Watch {
     only_metadata: bool,
 }
 
-/// Starts a watch.
-pub(super) fn start(server: &Server, place: &Place, parameters: &Parameters, headers: &HeaderMap) -> Result<Response, Status> {
+pub(super) fn start(server: &Server, place: &ResourcePath, parameters: &Parameters, headers: &HeaderMap) -> Result<Response, Status> {
     let number = |key: &str| match parameters.get(key).map(String::as_str) {
         None | Some("") => Ok(None),
         Some(text) => text.parse::<u64>().map(Some).map_err(|_| Status::bad_request(format!("{key}: Invalid value: \"{text}\""))),
@@ -59,8 +57,8 @@ pub(super) fn start(server: &Server, place: &Place, parameters: &Parameters, hea
         kind: place.resource.kind,
         namespace: place.namespace.clone(),
         selector: selector(parameters)?,
-        seen: from,
-        told: HashMap::new(),
+        last_version: from,
+        matched: HashMap::new(),
         lines: VecDeque::new(),
         ends_at,
         ended: false,
@@ -68,17 +66,17 @@ pub(super) fn start(server: &Server, place: &Place, parameters: &Parameters, hea
         only_metadata: page::wants_metadata(headers),
     };
     if from == 0 {
-        // Without a version: first everything that there is.
+        // A watch without a version starts with all existing objects.
         for object in store.list(&watch.api_version, watch.kind, watch.namespace.as_deref()) {
             let matches = watch.selector.matches(&object);
             if let Some(key) = ObjectKey::of(&object) {
-                watch.told.insert(key, matches);
+                watch.matched.insert(key, matches);
             }
             if matches {
-                watch.say("ADDED", &object);
+                watch.queue_event("ADDED", &object);
             }
         }
-        watch.seen = store.revision();
+        watch.last_version = store.revision();
     }
     drop(cluster);
     let stream = futures::stream::unfold(watch, |mut watch| async move {
@@ -95,13 +93,13 @@ impl Watch {
             if let Some(line) = self.lines.pop_front() {
                 return Some(line);
             }
-            if self.server.trouble.watches_are_stalled() {
+            if self.server.faults.watches_are_stalled() {
                 return std::future::pending().await;
             }
             if self.ended {
                 return None;
             }
-            // Marked as seen before the store is read: a change in between wakes it again.
+            // Clear the notification before reading the store, so that a concurrent change wakes the watch again.
             self.changed.borrow_and_update();
             self.read_changes();
             if !self.lines.is_empty() {
@@ -117,27 +115,27 @@ impl Watch {
         }
     }
 
-    /// Tells how far the client has seen everything.
+    /// Queues a bookmark with the last processed version.
     fn bookmark(&mut self) {
         if self.bookmark_at.is_none() {
             return;
         }
         self.bookmark_at = Some(next_bookmark(self.ends_at));
-        let seen = json!({"kind": self.kind, "apiVersion": self.api_version, "metadata": {"resourceVersion": self.seen.to_string()}});
-        self.lines.push_back(line("BOOKMARK", &seen));
+        let last_version = json!({"kind": self.kind, "apiVersion": self.api_version, "metadata": {"resourceVersion": self.last_version.to_string()}});
+        self.lines.push_back(line("BOOKMARK", &last_version));
     }
 
-    fn say(&mut self, word: &str, object: &Value) {
-        self.lines.push_back(if self.only_metadata { line(word, &page::metadata_of(object)) } else { line(word, object) });
+    fn queue_event(&mut self, event_type: &str, object: &Value) {
+        self.lines.push_back(if self.only_metadata { line(event_type, &page::metadata_of(object)) } else { line(event_type, object) });
     }
 
     fn read_changes(&mut self) {
-        let events = self.server.lock().store.events_after(self.seen);
+        let events = self.server.lock().store.events_after(self.last_version);
         match events {
             Ok(events) => {
                 for event in events {
-                    self.seen = event.resource_version;
-                    self.tell(&event);
+                    self.last_version = event.resource_version;
+                    self.process_change(&event);
                 }
             }
             Err(error) => {
@@ -147,41 +145,41 @@ impl Watch {
         }
     }
 
-    fn tell(&mut self, event: &StoreEvent) {
+    fn process_change(&mut self, event: &StoreEvent) {
         let key = &event.key;
         if key.api_version != self.api_version || key.kind != self.kind || self.namespace.as_ref().is_some_and(|n| *n != key.namespace) {
             return;
         }
         let matches = self.selector.matches(&event.object);
-        let was = self.told.get(key).copied();
-        let word = match (event.change, matches, was) {
+        let was = self.matched.get(key).copied();
+        let event_type = match (event.change, matches, was) {
             (ChangeType::Deleted, _, Some(false)) | (ChangeType::Added, false, _) | (_, false, Some(false)) => None,
             (ChangeType::Deleted, ..) => Some("DELETED"),
-            // It is no longer selected. What it was before this watch is not known: a client passes over the end of what it does not have.
+            // The object does not match now and may have matched before the watch began. Clients ignore deletions of unknown objects.
             (ChangeType::Modified, false, _) => Some("DELETED"),
             (ChangeType::Modified, true, Some(false)) => Some("ADDED"),
             (change, true, _) => Some(change.as_str()),
         };
         if event.change == ChangeType::Deleted {
-            self.told.remove(key);
+            self.matched.remove(key);
         } else {
-            self.told.insert(key.clone(), matches);
+            self.matched.insert(key.clone(), matches);
         }
-        if let Some(word) = word {
-            self.say(word, &event.object);
+        if let Some(event_type) = event_type {
+            self.queue_event(event_type, &event.object);
         }
     }
 }
 
-/// A minute from now or shortly before the end, whichever comes first; after the last one, when the watch is over.
+/// Returns the earlier of one minute from now and shortly before the end. After the last bookmark, returns the end of the watch.
 fn next_bookmark(ends_at: Instant) -> Instant {
     let now = Instant::now();
     let last = ends_at.checked_sub(BOOKMARK_BEFORE_END).filter(|last| *last > now).unwrap_or(ends_at);
     last.min(now + BOOKMARK_EVERY)
 }
 
-fn line(word: &str, object: &Value) -> Bytes {
-    let mut text = json!({"type": word, "object": object}).to_string();
+fn line(event_type: &str, object: &Value) -> Bytes {
+    let mut text = json!({"type": event_type, "object": object}).to_string();
     text.push('\n');
     Bytes::from(text)
 }

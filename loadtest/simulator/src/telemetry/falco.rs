@@ -7,10 +7,10 @@ use crate::rfc3339;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 
-/// Seconds between two findings on one workload, at least.
+/// Minimum time between two findings on one workload.
 const EVERY_S: i64 = 7;
 
-/// Rule, priority, process, what it did.
+/// Rule, priority, process and description.
 const FINDINGS: [(&str, &str, &str, &str); 3] = [
     ("Detect outbound connections to common miner pool ports", "Critical", "xmrig", "connected to a mining pool on port 3333"),
     ("Terminal shell in container", "Notice", "bash", "a shell was spawned with an attached terminal"),

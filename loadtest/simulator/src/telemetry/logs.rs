@@ -10,7 +10,7 @@ use picket_core::time::Timestamp;
 use rand::RngExt as _;
 use std::collections::BTreeMap;
 
-/// Error records of one service in one interval, at most (a logger's own rate limit).
+/// Maximum number of error records per service and interval. It simulates a logger's rate limit.
 const ERRORS_MAX: usize = 20;
 /// `ERROR` of OpenTelemetry.
 const SEVERITY_ERROR: i32 = 17;
@@ -45,7 +45,7 @@ impl SimCluster {
         for at in 0..self.services.len() {
             let failed = std::mem::take(&mut self.services[at].failed_requests);
             let ready: Vec<String> = self.services[at].pods.iter().filter(|p| p.ready()).map(|p| p.name.clone()).collect();
-            // A tenth of the failures is logged: most loggers sample. The fraction left over is decided by chance.
+            // Log a tenth of the failures, because most loggers sample. Round the count up or down at random.
             let due = failed * 0.1;
             let whole = due as usize + usize::from(self.streams.telemetry.random_range(0.0..1.0) < due.fract());
             for _ in 0..whole.min(ERRORS_MAX) {
@@ -54,7 +54,7 @@ impl SimCluster {
                 }
                 let pod = ready[self.streams.telemetry.random_range(0..ready.len())].clone();
                 let back_ms: i64 = self.streams.telemetry.random_range(0..5000);
-                let body = format!("request failed: {}", self.services[at].complaint);
+                let body = format!("request failed: {}", self.services[at].error_message);
                 by_sender.entry((at, Some(pod))).or_default().push(record(self.now.plus_ms(-back_ms), SEVERITY_ERROR, body));
             }
         }

@@ -53,7 +53,7 @@ pub(super) fn resource_metrics(attributes: Vec<KeyValue>, metrics: Vec<otlp::Met
 
 impl SimCluster {
     pub(super) fn export_metrics(&mut self, since: Timestamp) -> ExportMetricsServiceRequest {
-        let mut resource_metrics_all = if self.exported.until.is_none() { self.metrics_before() } else { Vec::new() };
+        let mut resource_metrics_all = if self.exported.until.is_none() { self.backfill_metrics() } else { Vec::new() };
         for at in 0..self.services.len() {
             let service = &self.services[at];
             resource_metrics_all.push(resource_metrics(of_service(service), self.service_metrics(service, since)));
@@ -116,8 +116,8 @@ impl SimCluster {
         metrics
     }
 
-    /// Requests that a pod has served, as counted at `at`. Most libraries report a counter from its first count on, some from the start.
-    pub(super) fn served(service: &ServiceState, pod: &Pod, at: Timestamp) -> Option<otlp::Metric> {
+    /// Returns a pod's request histogram at `at`. Most libraries report it only after the first request, but some also report zero.
+    pub(super) fn request_histogram(service: &ServiceState, pod: &Pod, at: Timestamp) -> Option<otlp::Metric> {
         let reported = pod.server.iter().filter(|(code, histogram)| histogram.count() > 0 || (service.spec.reports_zero && **code == 200));
         let points = reported.map(|(code, histogram)| {
             histogram_point(histogram, pod.serving_since, at, vec![number("http.response.status_code", i64::from(*code))])
@@ -144,7 +144,7 @@ impl SimCluster {
             metrics.push(gauge("db.client.connection.count", "{connection}", at, pod.connections, state));
             metrics.push(gauge("db.client.connection.max", "{connection}", at, f64::from(spec.pool_max), vec![]));
         }
-        metrics.extend(Self::served(service, pod, at));
+        metrics.extend(Self::request_histogram(service, pod, at));
         let client = pod.client.iter().filter(|(_, histogram)| histogram.count() > 0).map(|((callee, code), histogram)| {
             let there = &self.services[*callee].spec;
             let mut attributes = vec![text("peer.service", there.name), number("http.response.status_code", i64::from(*code))];

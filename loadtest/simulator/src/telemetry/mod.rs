@@ -9,7 +9,7 @@ mod metrics;
 pub(crate) mod traces;
 
 use crate::cluster::SimCluster;
-use crate::emitters::{CpuTimes, Scraped};
+use crate::emitters::{CpuTimes, ScrapedSample};
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -30,7 +30,7 @@ pub(crate) struct ExportState {
 
 /// The last values exposed to Prometheus.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Exposed {
+pub(crate) struct ExpositionState {
     pub at: Option<Timestamp>,
     /// CPU time that each pod has used, in seconds.
     pub cpu_s: BTreeMap<String, f64>,
@@ -45,8 +45,8 @@ pub struct Telemetry {
     pub logs: ExportLogsServiceRequest,
     /// Findings in Falco's JSON format.
     pub falco: Vec<serde_json::Value>,
-    /// What a Prometheus has scraped. Empty where OpenTelemetry is used.
-    pub samples: Vec<Scraped>,
+    /// Prometheus samples. Empty if the emitter uses OpenTelemetry.
+    pub samples: Vec<ScrapedSample>,
 }
 
 impl SimCluster {

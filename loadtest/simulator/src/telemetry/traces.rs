@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 const DEPTH_MAX: usize = 6;
 
 /// Spans by the index of the service and of its pod.
-pub(crate) type Sampled = BTreeMap<(usize, usize), Vec<Sample>>;
+pub(crate) type SpansByPod = BTreeMap<(usize, usize), Vec<Sample>>;
 
 /// A span before it is converted to the format of an SDK.
 pub(crate) struct Sample {
@@ -86,8 +86,8 @@ impl SimCluster {
     }
 
     /// Traces a sample of the requests since `since` through all services.
-    pub(crate) fn sample(&mut self, since: Timestamp, traces_max: usize) -> Sampled {
-        let mut sampled = Sampled::new();
+    pub(crate) fn sample(&mut self, since: Timestamp, traces_max: usize) -> SpansByPod {
+        let mut sampled = SpansByPod::new();
         let entries: Vec<usize> = (0..self.services.len())
             .filter(|at| self.services[*at].spec.ingress_rps > 0.0 && self.services[*at].traffic.rate > 0.0)
             .filter(|at| self.services[*at].spec.program != Program::Silent)
@@ -126,7 +126,7 @@ impl SimCluster {
     }
 
     /// Traces one request through a service. Returns its duration in nanoseconds and whether it failed.
-    fn trace_request(&mut self, at: usize, request: &Request<'_>, sampled: &mut Sampled) -> Option<(u64, bool)> {
+    fn trace_request(&mut self, at: usize, request: &Request<'_>, sampled: &mut SpansByPod) -> Option<(u64, bool)> {
         let ready: Vec<usize> = (0..self.services[at].pods.len()).filter(|p| self.services[at].pods[*p].ready()).collect();
         if ready.is_empty() || self.services[at].quarantined || request.depth > DEPTH_MAX {
             return None;

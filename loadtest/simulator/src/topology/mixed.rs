@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_third_of_the_programs_call_themselves_otherwise_than_their_workload() {
+    fn has_varied_programs_and_service_names() {
         let all = mixed();
         let programs: Vec<_> = all.iter().filter(|spec| spec.program != Program::Silent).collect();
         let renamed = programs.iter().filter(|spec| spec.name != spec.program_name).count();

@@ -1,7 +1,6 @@
-//! What a real API server answers, and whether the simulated one answers the same.
+//! Compares the responses of the simulated API server with those of a real one.
 //!
-//! `recorded/answers.json` holds the answers of a real server. With `PICKET_TEST_KUBECONFIG=FILE` they are recorded anew, in a namespace of
-//! their own that is deleted again; without it the simulated server is held to them.
+//! `recorded/answers.json` contains the real responses. With `PICKET_TEST_KUBECONFIG=FILE`, the test first records them again in a temporary namespace.
 
 mod requests;
 
@@ -12,7 +11,7 @@ use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiTokens, router_with_admin};
 use picket_loadtest::parameters::SimParameters;
-use requests::{Ask, NAMESPACE};
+use requests::{TestRequest, NAMESPACE};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -28,23 +27,23 @@ struct Exchange {
     answers: Vec<Value>,
 }
 
-async fn exchange(client: &kube::Client, ask: &Ask, versions: &[String], next: &str) -> (Exchange, Vec<Value>) {
-    let path = ask.path.replace("{first}", versions.first().map_or("", String::as_str)).replace("{next}", next);
-    let body = if ask.body.is_null() { Vec::new() } else { ask.body.to_string().into_bytes() };
-    let request = Request::builder().method(ask.method).uri(path).header("content-type", ask.content_type).header("accept", ask.accept);
+async fn exchange(client: &kube::Client, case: &TestRequest, versions: &[String], next: &str) -> (Exchange, Vec<Value>) {
+    let path = case.path.replace("{first}", versions.first().map_or("", String::as_str)).replace("{next}", next);
+    let body = if case.body.is_null() { Vec::new() } else { case.body.to_string().into_bytes() };
+    let request = Request::builder().method(case.method).uri(path).header("content-type", case.content_type).header("accept", case.accept);
     let response = client.send(request.body(body.into()).unwrap()).await.unwrap();
     let code = response.status().as_u16();
     let text = response.into_body().collect_bytes().await.unwrap();
     let lines = serde_json::Deserializer::from_slice(&text).into_iter::<Value>();
     let raw: Vec<Value> = lines.map(|line| line.unwrap_or_else(|_| json!(String::from_utf8_lossy(&text)))).collect();
-    (Exchange { what: ask.what.to_owned(), code, answers: raw.iter().cloned().map(normalised).collect() }, raw)
+    (Exchange { what: case.what.to_owned(), code, answers: raw.iter().cloned().map(normalised).collect() }, raw)
 }
 
-/// Sends every request in turn; later ones use versions that earlier answers had.
+/// Sends the requests in order. Later requests use versions from earlier responses.
 async fn play(client: &kube::Client) -> Vec<Exchange> {
     let (mut versions, mut next, mut exchanges) = (Vec::new(), String::new(), Vec::new());
-    for ask in requests::all() {
-        let (exchange, raw) = exchange(client, &ask, &versions, &next).await;
+    for case in requests::all() {
+        let (exchange, raw) = exchange(client, &case, &versions, &next).await;
         let text = |pointer: &str| raw.first().and_then(|answer| answer.pointer(pointer)).and_then(Value::as_str).map(ToOwned::to_owned);
         versions.extend(text("/metadata/resourceVersion"));
         next = text("/metadata/continue").unwrap_or(next);
@@ -53,7 +52,7 @@ async fn play(client: &kube::Client) -> Vec<Exchange> {
     exchanges
 }
 
-/// Without what differs from one run to the next.
+/// Masks the fields that differ between runs.
 fn normalised(mut answer: Value) -> Value {
     match &mut answer {
         Value::Object(fields) => {
@@ -72,7 +71,7 @@ fn normalised(mut answer: Value) -> Value {
     answer
 }
 
-/// Where the simulated answer says something else than the recorded one. It may leave out what only a real server fills in.
+/// Collects differences from the recorded response. The simulated one may omit fields that only a real server sets.
 fn differences(at: &str, simulated: &Value, recorded: &Value, found: &mut Vec<String>) {
     match (simulated, recorded) {
         (Value::Object(simulated), Value::Object(recorded)) => {
@@ -86,7 +85,7 @@ fn differences(at: &str, simulated: &Value, recorded: &Value, found: &mut Vec<St
             }
         }
         (simulated, recorded) if simulated == recorded => {}
-        _ => found.push(format!("{at}: {simulated} where a real server says {recorded}")),
+        _ => found.push(format!("{at}: {simulated}, but a real server returns {recorded}")),
     }
 }
 
@@ -105,7 +104,7 @@ async fn record(kubeconfig: &str) {
 }
 
 #[tokio::test]
-async fn the_simulated_server_gives_the_recorded_answers() {
+async fn responses_match_recording() {
     if let Ok(kubeconfig) = std::env::var(VARIABLE) {
         record(&kubeconfig).await;
     }
@@ -119,7 +118,7 @@ async fn the_simulated_server_gives_the_recorded_answers() {
     });
     let simulated = play(&kube::Client::new(router.layer(signed_in), "default")).await;
     let mut found = Vec::new();
-    assert_eq!(simulated.len(), recorded.len(), "record the answers anew: the requests have changed");
+    assert_eq!(simulated.len(), recorded.len(), "the requests have changed; record the responses again");
     for (simulated, recorded) in simulated.iter().zip(&recorded) {
         let of = |exchange: &Exchange| json!({"code": exchange.code, "answers": exchange.answers});
         differences(&recorded.what, &of(simulated), &of(recorded), &mut found);

@@ -8,8 +8,8 @@ const JSON: &str = "application/json";
 const MERGE: &str = "application/merge-patch+json";
 const METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json";
 
-/// One request. `{first}` in its path is the version of the first answer, `{next}` what the page before ended with.
-pub struct Ask {
+/// In the path, `{first}` is replaced by the version of the first response, and `{next}` by the last continue token.
+pub struct TestRequest {
     pub what: &'static str,
     pub method: &'static str,
     pub path: String,
@@ -18,7 +18,7 @@ pub struct Ask {
     pub body: Value,
 }
 
-impl Ask {
+impl TestRequest {
     fn new(what: &'static str, method: &'static str, path: &str, content_type: &'static str, body: Value) -> Self {
         Self { what, method, path: path.to_owned(), content_type, accept: JSON, body }
     }
@@ -28,7 +28,7 @@ impl Ask {
     }
 }
 
-/// A workload that wants no pods.
+/// Returns a workload with zero replicas.
 fn workload(kind: &str, name: &str) -> Value {
     let template = json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": name, "image": "none:1"}]}});
     let mut workload = json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name},
@@ -43,21 +43,21 @@ fn config_map(name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "labels": {"part": "test"}}, "data": {"key": "value"}})
 }
 
-pub fn all() -> Vec<Ask> {
+pub fn all() -> Vec<TestRequest> {
     let core = format!("/api/v1/namespaces/{NAMESPACE}");
     let apps = format!("/apis/apps/v1/namespaces/{NAMESPACE}");
     let (maps, map) = (format!("{core}/configmaps"), format!("{core}/configmaps/b"));
-    // The API server puts one of its own into each namespace.
+    // Exclude the ConfigMap that Kubernetes creates in every namespace.
     let own = "labelSelector=part%3Dtest";
     let mut all = vec![
-        Ask::new(
+        TestRequest::new(
             "create a namespace",
             "POST",
             "/api/v1/namespaces",
             JSON,
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}),
         ),
-        Ask::new(
+        TestRequest::new(
             "create it again",
             "POST",
             "/api/v1/namespaces",
@@ -66,25 +66,25 @@ pub fn all() -> Vec<Ask> {
         ),
     ];
     for name in ["a", "b", "c"] {
-        all.push(Ask::new("create a ConfigMap", "POST", &maps, JSON, config_map(name)));
+        all.push(TestRequest::new("create a ConfigMap", "POST", &maps, JSON, config_map(name)));
     }
     all.extend([
-        Ask::get("the first page", &format!("{maps}?limit=2&{own}")),
-        Ask::get("the second page", &format!("{maps}?limit=2&{own}&continue={{next}}")),
-        Ask::get("a page that was never there", &format!("{maps}?limit=2&continue=e30")),
-        Ask { accept: METADATA, ..Ask::get("metadata alone", &format!("{maps}?{own}")) },
-        Ask::get("an object that is not there", &format!("{maps}/missing")),
-        Ask::get("a kind that is not there", &format!("{core}/gadgets")),
-        Ask::new("change it", "PATCH", &map, MERGE, json!({"data": {"key": "other"}})),
-        Ask::new(
+        TestRequest::get("the first page", &format!("{maps}?limit=2&{own}")),
+        TestRequest::get("the second page", &format!("{maps}?limit=2&{own}&continue={{next}}")),
+        TestRequest::get("a page that was never there", &format!("{maps}?limit=2&continue=e30")),
+        TestRequest { accept: METADATA, ..TestRequest::get("metadata alone", &format!("{maps}?{own}")) },
+        TestRequest::get("an object that is not there", &format!("{maps}/missing")),
+        TestRequest::get("a kind that is not there", &format!("{core}/gadgets")),
+        TestRequest::new("change it", "PATCH", &map, MERGE, json!({"data": {"key": "other"}})),
+        TestRequest::new(
             "change it on an old version",
             "PATCH",
             &map,
             MERGE,
             json!({"metadata": {"resourceVersion": "1"}, "data": {"key": "late"}}),
         ),
-        Ask::new("delete it", "DELETE", &map, JSON, Value::Null),
-        Ask::get(
+        TestRequest::new("delete it", "DELETE", &map, JSON, Value::Null),
+        TestRequest::get(
             "what has changed since",
             &format!("{maps}?watch=true&resourceVersion={{first}}&timeoutSeconds=1&allowWatchBookmarks=true&{own}"),
         ),
@@ -92,17 +92,17 @@ pub fn all() -> Vec<Ask> {
     for (kind, plural) in [("Deployment", "deployments"), ("StatefulSet", "statefulsets")] {
         let (collection, object) = (format!("{apps}/{plural}"), format!("{apps}/{plural}/cart"));
         all.extend([
-            Ask::new("create a workload", "POST", &collection, JSON, workload(kind, "cart")),
-            Ask::new("annotate it", "PATCH", &format!("{object}?dryRun=All"), MERGE, json!({"metadata": {"annotations": {"note": "x"}}})),
-            Ask::new("label it", "PATCH", &format!("{object}?dryRun=All"), MERGE, json!({"metadata": {"labels": {"note": "x"}}})),
-            Ask::new(
+            TestRequest::new("create a workload", "POST", &collection, JSON, workload(kind, "cart")),
+            TestRequest::new("annotate it", "PATCH", &format!("{object}?dryRun=All"), MERGE, json!({"metadata": {"annotations": {"note": "x"}}})),
+            TestRequest::new("label it", "PATCH", &format!("{object}?dryRun=All"), MERGE, json!({"metadata": {"labels": {"note": "x"}}})),
+            TestRequest::new(
                 "change its template",
                 "PATCH",
                 &format!("{object}?dryRun=All"),
                 MERGE,
                 json!({"spec": {"template": {"metadata": {"annotations": {"note": "x"}}}}}),
             ),
-            Ask::new(
+            TestRequest::new(
                 "change its selector",
                 "PATCH",
                 &format!("{object}?dryRun=All"),

@@ -1,4 +1,4 @@
-//! The load of `picket bench coordinator` on etcd, by gRPC, with the same client program. It ships with nothing.
+//! Runs the load generator of `picket bench coordinator` against etcd over gRPC. This program is not part of a release.
 
 mod messages;
 mod service;
@@ -9,10 +9,9 @@ use service::{EtcdLock, Lease, Members};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-/// Longest that one call may take under load.
-const ATTEMPT: Duration = Duration::from_secs(5);
-/// While the leader dies: a call that hangs must not hide that others would be served.
-const ATTEMPT_AT_FAILOVER: Duration = Duration::from_millis(200);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Short, so that a call that hangs on the dead leader does not inflate the failover time.
+const FAILOVER_CALL_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Acquires and releases locks on etcd.
 #[derive(Parser)]
@@ -20,25 +19,25 @@ struct Options {
     /// `host:port` of the members.
     #[arg(long, value_delimiter = ',', required = true)]
     endpoints: Vec<String>,
-    /// Clients, each with one call in progress.
+    /// Number of clients. Each makes one call at a time.
     #[arg(long, default_value_t = 1)]
     clients: usize,
-    /// Connections that they share.
+    /// Number of connections that the clients share.
     #[arg(long, default_value_t = 1)]
     connections: usize,
-    /// Measured length.
+    /// Duration of the measurement.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Before that.
+    /// Warm-up time before the measurement, in seconds.
     #[arg(long, default_value_t = 1.0)]
     warm_up_s: f64,
-    /// Names the run's keys.
+    /// Prefix for the keys of this run.
     #[arg(long, default_value = "bench")]
     run: String,
-    /// A lease of its own for every acquire.
+    /// Grant a new lease for every acquire.
     #[arg(long)]
     fresh_leases: bool,
-    /// Kills the leader's process (SIGKILL) and waits for the next acquire: process ids in the order of the endpoints.
+    /// Kill the leader (SIGKILL) and time the next acquire. Takes the process ids in the order of the endpoints.
     #[arg(long, value_delimiter = ',', value_name = "PID")]
     kill_leader_of: Vec<u32>,
 }
@@ -59,20 +58,20 @@ async fn main() -> ExitCode {
 
 async fn run(options: &Options) -> Result<serde_json::Value, String> {
     let json = |report: serde_json::Result<serde_json::Value>| report.map_err(|e| e.to_string());
-    let attempt = if options.kill_leader_of.is_empty() { ATTEMPT } else { ATTEMPT_AT_FAILOVER };
+    let call_timeout = if options.kill_leader_of.is_empty() { CALL_TIMEOUT } else { FAILOVER_CALL_TIMEOUT };
     let connections: Vec<Members> =
-        (0..options.connections.max(1)).map(|_| Members::new(&options.endpoints, attempt)).collect::<Result<_, _>>()?;
+        (0..options.connections.max(1)).map(|_| Members::new(&options.endpoints, call_timeout)).collect::<Result<_, _>>()?;
     let mut leader = 0;
     for members in &connections {
         leader = members.find_leader().await?;
     }
-    let lease = if options.fresh_leases { Lease::Fresh } else { Lease::Standing(connections[0].standing_lease().await?) };
+    let lease = if options.fresh_leases { Lease::Fresh } else { Lease::Shared(connections[0].grant_shared_lease().await?) };
     let client = |number: usize| EtcdLock { members: connections[number % connections.len()].clone(), lease };
     if !options.kill_leader_of.is_empty() {
-        let pid = *options.kill_leader_of.get(leader).ok_or("one process id per endpoint")?;
+        let pid = *options.kill_leader_of.get(leader).ok_or("--kill-leader-of needs one process id per endpoint")?;
         let kill = async || kill(pid);
-        let (before, patience) = (Duration::from_secs_f64(options.warm_up_s), Duration::from_secs(30));
-        return json(serde_json::to_value(measure_failover(&client(0), &options.run, before, patience, kill).await?));
+        let (before, time_limit) = (Duration::from_secs_f64(options.warm_up_s), Duration::from_secs(30));
+        return json(serde_json::to_value(measure_failover(&client(0), &options.run, before, time_limit, kill).await?));
     }
     let load = Load {
         run: options.run.clone(),

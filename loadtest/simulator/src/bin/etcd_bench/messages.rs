@@ -1,10 +1,9 @@
-//! The few messages of etcd's v3 API that a lock needs, declared by hand from its `rpc.proto` and `kv.proto`: no `protoc` is needed to build
-//! picket.
+//! The messages of etcd's v3 API that a lock needs. They are transcribed from `rpc.proto` and `kv.proto`, so that the build does not need `protoc`.
 
 /// `etcdserverpb.LeaseGrantRequest`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaseGrantRequest {
-    /// Seconds.
+    /// In seconds.
     #[prost(int64, tag = "1")]
     pub ttl: i64,
     /// 0 lets etcd choose.
@@ -15,7 +14,6 @@ pub struct LeaseGrantRequest {
 /// `etcdserverpb.LeaseGrantResponse`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaseGrantResponse {
-    /// The lease.
     #[prost(int64, tag = "2")]
     pub id: i64,
 }
@@ -23,25 +21,23 @@ pub struct LeaseGrantResponse {
 /// `etcdserverpb.LeaseRevokeRequest`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaseRevokeRequest {
-    /// The lease; its keys go with it.
+    /// Revoking a lease also deletes its keys.
     #[prost(int64, tag = "1")]
     pub id: i64,
 }
 
-/// Any answer of which nothing is read.
+/// A response whose fields are not needed.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Done {}
+pub struct IgnoredResponse {}
 
 /// `etcdserverpb.PutRequest`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PutRequest {
-    /// Name.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
-    /// Content.
     #[prost(bytes = "vec", tag = "2")]
     pub value: Vec<u8>,
-    /// It lives as long as this lease.
+    /// The key expires with this lease.
     #[prost(int64, tag = "3")]
     pub lease: i64,
 }
@@ -49,7 +45,6 @@ pub struct PutRequest {
 /// `etcdserverpb.DeleteRangeRequest`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DeleteRangeRequest {
-    /// Name.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
 }
@@ -57,12 +52,12 @@ pub struct DeleteRangeRequest {
 /// `etcdserverpb.DeleteRangeResponse`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DeleteRangeResponse {
-    /// Keys that were there.
+    /// Number of deleted keys.
     #[prost(int64, tag = "2")]
     pub deleted: i64,
 }
 
-/// `etcdserverpb.Compare`, as far as "created at revision 0, which is: not there" needs it.
+/// The part of `etcdserverpb.Compare` that tests whether a key is absent (its create revision is 0).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Compare {
     /// `EQUAL` is 0.
@@ -71,10 +66,9 @@ pub struct Compare {
     /// `CREATE` is 1.
     #[prost(int32, tag = "2")]
     pub target: i32,
-    /// Name.
     #[prost(bytes = "vec", tag = "3")]
     pub key: Vec<u8>,
-    /// What to compare with; it must be on the wire, also when it is 0, because it is one of several.
+    /// The operand. As a `oneof`, it must be encoded even if it is 0.
     #[prost(oneof = "CompareWith", tags = "5")]
     pub with: Option<CompareWith>,
 }
@@ -82,7 +76,6 @@ pub struct Compare {
 /// The union in `Compare`.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum CompareWith {
-    /// Revision at which the key was made.
     #[prost(int64, tag = "5")]
     CreateRevision(i64),
 }
@@ -90,7 +83,6 @@ pub enum CompareWith {
 /// `etcdserverpb.RequestOp`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RequestOp {
-    /// Which.
     #[prost(oneof = "Operation", tags = "2")]
     pub operation: Option<Operation>,
 }
@@ -98,7 +90,6 @@ pub struct RequestOp {
 /// The union in `RequestOp`.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum Operation {
-    /// Writes.
     #[prost(message, tag = "2")]
     Put(PutRequest),
 }
@@ -106,10 +97,10 @@ pub enum Operation {
 /// `etcdserverpb.TxnRequest`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TxnRequest {
-    /// All must hold.
+    /// Conditions, which must all be true.
     #[prost(message, repeated, tag = "1")]
     pub compare: Vec<Compare>,
-    /// Then this is done.
+    /// Operations to run if the conditions are true.
     #[prost(message, repeated, tag = "2")]
     pub success: Vec<RequestOp>,
 }
@@ -117,7 +108,7 @@ pub struct TxnRequest {
 /// `etcdserverpb.TxnResponse`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TxnResponse {
-    /// Whether all held.
+    /// True if all conditions were true.
     #[prost(bool, tag = "2")]
     pub succeeded: bool,
 }
@@ -125,7 +116,7 @@ pub struct TxnResponse {
 /// `etcdserverpb.ResponseHeader`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ResponseHeader {
-    /// Who answered.
+    /// The member that responded.
     #[prost(uint64, tag = "2")]
     pub member_id: u64,
 }
@@ -137,10 +128,9 @@ pub struct StatusRequest {}
 /// `etcdserverpb.StatusResponse`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct StatusResponse {
-    /// Who answered.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// Whom it takes for the leader.
+    /// The leader according to the responding member.
     #[prost(uint64, tag = "4")]
     pub leader: u64,
 }

@@ -1,7 +1,7 @@
-//! A lock on etcd as its own clients take it: a key that is made when it is not there, under a lease.
+//! Takes a lock as etcd's own clients do: creates a key with a lease if the key does not exist.
 
 use crate::messages::{
-    Compare, CompareWith, DeleteRangeRequest, DeleteRangeResponse, Done, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
+    Compare, CompareWith, DeleteRangeRequest, DeleteRangeResponse, IgnoredResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
     Operation, PutRequest, RequestOp, StatusRequest, StatusResponse, TxnRequest, TxnResponse,
 };
 use picket_loadtest::bench::LeaseService;
@@ -13,41 +13,41 @@ use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 
-/// Leases of the load, in seconds: as long as those that picket's load takes.
+/// Equals the TTL in the coordinator's benchmark.
 const LEASE_TTL_S: i64 = 60;
-/// `Compare.target`: the revision at which the key was made.
+/// The `Compare.target` that selects the key's create revision.
 const CREATE: i32 = 1;
 
-/// How a lock lives.
+/// The etcd lease that a lock is attached to.
 #[derive(Copy, Clone, Debug)]
 pub enum Lease {
-    /// Under a lease that was granted before.
-    Standing(i64),
-    /// Under one of its own: granted with every acquire, revoked with its release.
+    /// All locks share a lease that was granted in advance.
+    Shared(i64),
+    /// Each acquire grants a new lease, and the release revokes it.
     Fresh,
 }
 
-/// Connections to one member each, shared by the clients of a load.
+/// One connection to each member. Several clients can share them.
 #[derive(Clone)]
 pub struct Members {
     channels: Arc<[Channel]>,
-    /// The one that is asked: the leader, as long as it answers.
+    /// Index of the member that receives requests. It is the leader until a call fails.
     preferred: Arc<AtomicUsize>,
-    attempt: Duration,
+    call_timeout: Duration,
 }
 
 impl Members {
-    /// Connects when it is first asked.
+    /// Creates the channels, which connect on first use.
     ///
     /// # Errors
-    /// When an endpoint is no `host:port`.
-    pub fn new(endpoints: &[String], attempt: Duration) -> Result<Self, String> {
+    /// Returns an error if an endpoint is not a valid `host:port`.
+    pub fn new(endpoints: &[String], call_timeout: Duration) -> Result<Self, String> {
         let channel = |at: &String| {
             let endpoint = Endpoint::from_shared(format!("http://{at}")).map_err(|e| format!("{at}: {e}"))?;
             Ok::<_, String>(endpoint.tcp_nodelay(true).connect_timeout(Duration::from_secs(1)).connect_lazy())
         };
         let channels = endpoints.iter().map(channel).collect::<Result<Vec<_>, _>>()?;
-        Ok(Self { channels: channels.into(), preferred: Arc::default(), attempt })
+        Ok(Self { channels: channels.into(), preferred: Arc::default(), call_timeout })
     }
 
     async fn call<Q, A>(&self, member: usize, path: &'static str, body: Q) -> Result<A, String>
@@ -61,14 +61,14 @@ impl Members {
             let codec = tonic_prost::ProstCodec::<Q, A>::default();
             client.unary(Request::new(body), PathAndQuery::from_static(path), codec).await.map_err(|e| format!("{path}: {e}"))
         };
-        match tokio::time::timeout(self.attempt, call).await {
+        match tokio::time::timeout(self.call_timeout, call).await {
             Ok(answer) => answer.map(tonic::Response::into_inner),
-            Err(_) => Err(format!("{path}: no answer within {:?}", self.attempt)),
+            Err(_) => Err(format!("{path}: no answer within {:?}", self.call_timeout)),
         }
     }
 
-    /// Asks the preferred member; when it fails, the next one is preferred.
-    async fn ask<Q, A>(&self, path: &'static str, body: Q) -> Result<A, String>
+    /// Calls the preferred member, and switches to the next one if the call fails.
+    async fn call_preferred<Q, A>(&self, path: &'static str, body: Q) -> Result<A, String>
     where
         Q: prost::Message + Send + Sync + 'static,
         A: prost::Message + Default + Send + Sync + 'static,
@@ -77,16 +77,16 @@ impl Members {
         let answer = self.call(member, path, body).await;
         if answer.is_err() {
             let next = (member + 1) % self.channels.len();
-            // Whoever fails at the same time moves on once, together.
+            // Clients that fail at the same time advance the index only once.
             _ = self.preferred.compare_exchange(member, next, Ordering::Relaxed, Ordering::Relaxed);
         }
         answer
     }
 
-    /// Finds the leader, and asks it from now on.
+    /// Finds the leader and makes it the preferred member.
     ///
     /// # Errors
-    /// When no member leads.
+    /// Returns an error if there is no leader.
     pub async fn find_leader(&self) -> Result<usize, String> {
         let mut last = String::new();
         for member in 0..self.channels.len() {
@@ -99,38 +99,36 @@ impl Members {
                 Err(error) => last = error,
             }
         }
-        Err(format!("no member says that it leads {last}"))
+        Err(format!("no etcd leader found. {last}"))
     }
 
-    /// A lease that outlives the load.
+    /// Grants a lease that outlasts the benchmark.
     ///
     /// # Errors
-    /// etcd's.
-    pub async fn standing_lease(&self) -> Result<i64, String> {
+    /// Returns an error if the call to etcd fails.
+    pub async fn grant_shared_lease(&self) -> Result<i64, String> {
         self.grant(3600).await
     }
 
     async fn grant(&self, ttl_s: i64) -> Result<i64, String> {
-        let granted: LeaseGrantResponse = self.ask("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest { ttl: ttl_s, id: 0 }).await?;
+        let granted: LeaseGrantResponse = self.call_preferred("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest { ttl: ttl_s, id: 0 }).await?;
         Ok(granted.id)
     }
 }
 
 /// One client's lock.
 pub struct EtcdLock {
-    /// The way to etcd.
     pub members: Members,
-    /// How it lives.
     pub lease: Lease,
 }
 
 impl LeaseService for EtcdLock {
-    /// The lease to revoke; none when it stands.
-    type Held = Option<i64>;
+    /// The lease to revoke, or `None` if the lease is shared.
+    type Handle = Option<i64>;
 
     async fn acquire(&self, name: &str) -> Result<Option<i64>, String> {
         let (lease, own) = match self.lease {
-            Lease::Standing(id) => (id, None),
+            Lease::Shared(id) => (id, None),
             Lease::Fresh => {
                 let id = self.members.grant(LEASE_TTL_S).await?;
                 (id, Some(id))
@@ -140,16 +138,16 @@ impl LeaseService for EtcdLock {
         let is_new = Compare { result: 0, target: CREATE, key: key.clone(), with: Some(CompareWith::CreateRevision(0)) };
         let put = PutRequest { key, value: b"bench".to_vec(), lease };
         let txn = TxnRequest { compare: vec![is_new], success: vec![RequestOp { operation: Some(Operation::Put(put)) }] };
-        let done: TxnResponse = self.members.ask("/etcdserverpb.KV/Txn", txn).await?;
-        if done.succeeded { Ok(own) } else { Err(format!("{name} is held already")) }
+        let done: TxnResponse = self.members.call_preferred("/etcdserverpb.KV/Txn", txn).await?;
+        if done.succeeded { Ok(own) } else { Err(format!("{name} is already held")) }
     }
 
     async fn release(&self, name: &str, own: Option<i64>) -> Result<(), String> {
         if let Some(id) = own {
-            return self.members.ask("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest { id }).await.map(|_: Done| ());
+            return self.members.call_preferred("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest { id }).await.map(|_: IgnoredResponse| ());
         }
         let gone: DeleteRangeResponse =
-            self.members.ask("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest { key: name.as_bytes().to_vec() }).await?;
+            self.members.call_preferred("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest { key: name.as_bytes().to_vec() }).await?;
         if gone.deleted == 1 { Ok(()) } else { Err(format!("{name} was not held any more")) }
     }
 }

@@ -1,9 +1,8 @@
-//! Admission by the policies that picket ships (`deploy/kubernetes/admission.yaml`), so that what guards a real cluster is what guards a
-//! simulated one. A real server reads the namespace from a cache, for up to 130 ms; this one does not.
+//! Enforces the policies in `deploy/kubernetes/admission.yaml`, so that simulated and real clusters have the same protection. A real server reads the namespace from a cache that can lag by up to 130 ms. This one reads the current state.
 
 mod policy;
 
-use super::resource::Place;
+use super::resource::ResourcePath;
 use super::status::Status;
 use policy::Policy;
 use serde_json::{Value, json};
@@ -11,27 +10,26 @@ use std::sync::LazyLock;
 
 const SHIPPED: &str = include_str!("../../../../../deploy/kubernetes/admission.yaml");
 
-/// Read once. What ships and cannot be read would stop every test.
+/// Panics if the embedded file is invalid, which every test would reveal.
 static POLICIES: LazyLock<Vec<Policy>> = LazyLock::new(|| policy::read(SHIPPED).expect("deploy/kubernetes/admission.yaml"));
 
-/// One write, as policies see it.
+/// The input of the admission policies for one write.
 pub(super) struct Review<'a> {
-    /// Who asks.
     pub user: &'a str,
     /// `CREATE`, `UPDATE` or `DELETE`.
     pub operation: &'static str,
-    pub place: &'a Place,
+    pub place: &'a ResourcePath,
     pub name: &'a str,
     /// The namespace that the object is in.
     pub namespace: Option<&'a Value>,
     pub old: Option<&'a Value>,
-    /// `None` when it is deleted.
+    /// `None` for a deletion.
     pub new: Option<&'a Value>,
 }
 
-/// Admits a write or says why not.
+/// Returns an error if a policy denies the write.
 pub(super) fn admit(review: &Review<'_>) -> Result<(), Status> {
-    let mut matching = POLICIES.iter().filter(|policy| policy.concerns(review)).peekable();
+    let mut matching = POLICIES.iter().filter(|policy| policy.applies_to(review)).peekable();
     if matching.peek().is_none() {
         return Ok(());
     }
@@ -62,46 +60,46 @@ mod tests {
 
     const ACTUATOR: &str = "system:serviceaccount:picket:actuator";
 
-    fn bearing(token: &str) -> Value {
+    fn with_token(token: &str) -> Value {
         json!({"metadata": {"annotations": {"picket.dev/fencing-token": token}}})
     }
 
-    /// What a policy says, whatever roles allow.
-    fn said(operation: &'static str, path: &str, namespace: &Value, old: Option<&Value>, new: Option<&Value>) -> Result<(), String> {
-        let place = Place::of(path).unwrap();
+    /// Evaluates the admission policies without RBAC.
+    fn evaluate(operation: &'static str, path: &str, namespace: &Value, old: Option<&Value>, new: Option<&Value>) -> Result<(), String> {
+        let place = ResourcePath::of(path).unwrap();
         let review = Review { user: ACTUATOR, operation, place: &place, name: "x", namespace: Some(namespace), old, new };
         admit(&review).map_err(|status| status.message)
     }
 
     #[test]
-    fn picket_deletes_nothing_and_writes_no_scale_whatever_token_it_bears() {
-        let (fence, nine) = (bearing("5"), bearing("9"));
+    fn rejects_deletes_scale_writes_and_bad_tokens() {
+        let (fence, nine) = (with_token("5"), with_token("9"));
         let cart = "/apis/apps/v1/namespaces/shop/deployments/cart";
-        let refused = |said: Result<(), String>, why: &str| {
-            let message = said.unwrap_err();
+        let refused = |result: Result<(), String>, why: &str| {
+            let message = result.unwrap_err();
             assert!(message.contains(why), "{message}");
         };
-        assert_eq!(said("UPDATE", cart, &fence, Some(&bearing("8")), Some(&nine)), Ok(()));
-        refused(said("DELETE", cart, &fence, Some(&nine), None), "deletes nothing");
-        refused(said("UPDATE", &format!("{cart}/scale"), &fence, Some(&nine), Some(&nine)), "no subresource");
-        refused(said("UPDATE", cart, &fence, None, Some(&bearing("4"))), "4 is lower than 5, the fence of its namespace");
-        refused(said("UPDATE", cart, &fence, Some(&bearing("10")), Some(&nine)), "9 is lower than 10");
+        assert_eq!(evaluate("UPDATE", cart, &fence, Some(&with_token("8")), Some(&nine)), Ok(()));
+        refused(evaluate("DELETE", cart, &fence, Some(&nine), None), "deletes nothing");
+        refused(evaluate("UPDATE", &format!("{cart}/scale"), &fence, Some(&nine), Some(&nine)), "no subresource");
+        refused(evaluate("UPDATE", cart, &fence, None, Some(&with_token("4"))), "4 is lower than 5, the fence of its namespace");
+        refused(evaluate("UPDATE", cart, &fence, Some(&with_token("10")), Some(&nine)), "9 is lower than 10");
         for nothing in ["", "nine", "-1", "9.0", "99999999999999999999"] {
-            refused(said("UPDATE", cart, &fence, Some(&nine), Some(&bearing(nothing))), "no annotation");
+            refused(evaluate("UPDATE", cart, &fence, Some(&nine), Some(&with_token(nothing))), "no annotation");
         }
-        refused(said("UPDATE", cart, &fence, Some(&nine), Some(&json!({"metadata": {}}))), "no annotation");
+        refused(evaluate("UPDATE", cart, &fence, Some(&nine), Some(&json!({"metadata": {}}))), "no annotation");
     }
 
     #[test]
-    fn an_eviction_bears_its_token_itself_and_meets_the_namespaces_fence() {
+    fn checks_eviction_against_namespace_fence() {
         let evict = "/api/v1/namespaces/shop/pods/cart-1/eviction";
-        assert_eq!(said("CREATE", evict, &bearing("5"), None, Some(&bearing("5"))), Ok(()));
-        assert!(said("CREATE", evict, &bearing("5"), None, Some(&bearing("4"))).is_err());
+        assert_eq!(evaluate("CREATE", evict, &with_token("5"), None, Some(&with_token("5"))), Ok(()));
+        assert!(evaluate("CREATE", evict, &with_token("5"), None, Some(&with_token("4"))).is_err());
     }
 
     #[test]
-    fn objects_without_any_fence_take_the_first_token() {
+    fn unfenced_object_accepts_first_token() {
         let bare = json!({"metadata": {"name": "shop"}});
-        assert_eq!(said("UPDATE", "/apis/apps/v1/namespaces/shop/deployments/cart", &bare, Some(&bare), Some(&bearing("0"))), Ok(()));
+        assert_eq!(evaluate("UPDATE", "/apis/apps/v1/namespaces/shop/deployments/cart", &bare, Some(&bare), Some(&with_token("0"))), Ok(()));
     }
 }

@@ -1,4 +1,4 @@
-//! ValidatingAdmissionPolicies: read, matched and evaluated, as far as picket's own use them.
+//! Parses and evaluates ValidatingAdmissionPolicies. Supports only the features that Picket's policies use.
 
 use super::Review;
 use cel::objects::{Key, Map};
@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// One policy that a binding puts in force.
+/// A policy that a binding enforces.
 pub(super) struct Policy {
     pub name: String,
     rules: Vec<Rule>,
@@ -26,15 +26,15 @@ struct Rule {
 }
 
 struct Validation {
-    holds: Program,
+    expression: Program,
     message: String,
     message_expression: Option<Program>,
 }
 
-/// Policies that a `Deny` binding of the same document names.
+/// Returns the policies that have a `Deny` binding in the same file.
 ///
 /// # Errors
-/// Says which expression or field cannot be read.
+/// Returns an error that names the invalid expression or field.
 pub(super) fn read(yaml: &str) -> Result<Vec<Policy>, String> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(yaml).map_err(|e| e.to_string())?;
     let of_kind = |kind: &'static str| documents.iter().filter(move |document| document["kind"] == kind);
@@ -60,12 +60,12 @@ impl Policy {
     fn read(policy: &Value) -> Result<Self, String> {
         let spec = &policy["spec"];
         if spec["failurePolicy"] != "Fail" {
-            return Err("failurePolicy must be Fail: an expression that fails admits nothing".into());
+            return Err("failurePolicy must be Fail, so that evaluation errors deny the request".into());
         }
         let validation = |v: &Value| {
             let message_expression = v.get("messageExpression").map(program).transpose()?;
             let message = v["message"].as_str().unwrap_or_default().to_owned();
-            Ok(Validation { holds: program(&v["expression"])?, message, message_expression })
+            Ok(Validation { expression: program(&v["expression"])?, message, message_expression })
         };
         Ok(Self {
             name: policy["metadata"]["name"].as_str().unwrap_or_default().to_owned(),
@@ -79,21 +79,21 @@ impl Policy {
     }
 
     /// Whether a rule matches the operation and the resource.
-    pub(super) fn concerns(&self, review: &Review<'_>) -> bool {
+    pub(super) fn applies_to(&self, review: &Review<'_>) -> bool {
         let resource = review.place.resource;
-        let says = |listed: &[String], is: &str| listed.iter().any(|one| one == "*" || one == is);
+        let contains = |listed: &[String], is: &str| listed.iter().any(|one| one == "*" || one == is);
         let named = |listed: &[String]| {
-            let is = review.place.in_rules();
+            let is = review.place.rule_name();
             // `*` is every resource without its subresources, `*/*` is every one with them.
             listed.iter().any(|one| one == "*/*" || *one == is || (one == "*" && review.place.subresource.is_none()))
         };
         self.rules
             .iter()
-            .any(|rule| says(&rule.api_groups, resource.group) && says(&rule.operations, review.operation) && named(&rule.resources))
+            .any(|rule| contains(&rule.api_groups, resource.group) && contains(&rule.operations, review.operation) && named(&rule.resources))
     }
 
     /// # Errors
-    /// The message of the first validation that does not hold. An expression that fails counts as one that does not hold.
+    /// Returns the message of the first validation that is false or cannot be evaluated.
     pub(super) fn admit(&self, given: &[(&'static str, Value)]) -> Result<(), String> {
         let mut context = Context::default();
         for (name, value) in given {
@@ -108,14 +108,14 @@ impl Policy {
         }
         let mut computed: HashMap<Key, Cel> = HashMap::new();
         for (name, variable) in &self.variables {
-            // One that fails is absent: what asks for it fails. Each may use those before it.
+            // A variable that fails stays undefined, so expressions that use it fail too. Each variable may use earlier ones.
             if let Ok(value) = variable.execute(&context) {
                 computed.insert(Key::String(Arc::new(name.clone())), value);
                 context.add_variable_from_value("variables", Cel::Map(Map { map: Arc::new(computed.clone()) }));
             }
         }
         for validation in &self.validations {
-            match validation.holds.execute(&context) {
+            match validation.expression.execute(&context) {
                 Ok(Cel::Bool(true)) => {}
                 Ok(Cel::Bool(false)) => return Err(validation.message(&context)),
                 other => return Err(format!("an expression failed: {other:?}")),
@@ -139,10 +139,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_file_that_ships_can_be_read() {
+    fn parses_shipped_policies() {
         let names: Vec<_> = read(super::super::SHIPPED).unwrap().into_iter().map(|policy| policy.name).collect();
         assert_eq!(names, ["picket-fence", "picket-fence-of-others"]);
-        // What the interpreter at hand has no types for is compiled as far as it goes.
+        // This CEL interpreter lacks the types for the mutation, so only the match conditions are compiled.
         let keep: Vec<Value> = serde_saphyr::from_multiple(include_str!("../../../../../deploy/kubernetes/keep-token.yaml")).unwrap();
         for condition in keep[0]["spec"]["matchConditions"].as_array().unwrap() {
             program(&condition["expression"]).unwrap();
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_admits_nothing() {
+    fn denies_on_evaluation_error() {
         let policy = |expression: &str| {
             let policy = format!(
                 "kind: ValidatingAdmissionPolicy\nmetadata: {{name: p}}\nspec:\n  failurePolicy: Fail\n  matchConstraints: {{resourceRules: []}}\n  validations:\n    - expression: \"{expression}\"\n      message: nope\n---\nkind: ValidatingAdmissionPolicyBinding\nspec: {{policyName: p, validationActions: [Deny]}}\n"

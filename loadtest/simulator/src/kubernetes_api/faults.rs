@@ -1,24 +1,24 @@
-//! What goes wrong between a client and a real API server, switched on by tests.
+//! Lets tests inject faults that occur between a client and a real API server.
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Trouble that a server makes from now on.
+/// A shared handle that controls the faults of a running server.
 #[derive(Clone, Debug, Default)]
-pub struct Trouble {
+pub struct ApiFaults {
     watches_stall: Arc<AtomicBool>,
     expired: Arc<Mutex<Vec<String>>>,
 }
 
-impl Trouble {
-    /// Watches say nothing more, and their connections stay open.
+impl ApiFaults {
+    /// Stalled watches send no more events but keep their connections open.
     pub fn stall_watches(&self, stall: bool) {
         self.watches_stall.store(stall, Ordering::SeqCst);
     }
 
-    /// This bearer token is over.
+    /// Makes the server reject this bearer token.
     pub fn expire(&self, token: &str) {
         self.expired.lock().unwrap_or_else(PoisonError::into_inner).push(format!("Bearer {token}"));
     }

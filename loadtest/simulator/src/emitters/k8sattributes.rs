@@ -10,8 +10,8 @@ use opentelemetry_proto::tonic::common::v1::KeyValue;
 
 impl Sender<'_> {
     /// Adds the attributes of a pod. `container` is the container that the signal names.
-    pub(super) fn mark(&self, attributes: &mut Vec<KeyValue>, pod: &MeasuredPod<'_>, container: Option<&MeasuredContainer<'_>>) {
-        if !self.marks {
+    pub(super) fn add_pod_attributes(&self, attributes: &mut Vec<KeyValue>, pod: &MeasuredPod<'_>, container: Option<&MeasuredContainer<'_>>) {
+        if !self.k8sattributes {
             return;
         }
         let mut add = |key: &str, value: &str| {
@@ -58,8 +58,8 @@ impl Sender<'_> {
     }
 
     /// Adds the attributes of an object that is not a pod.
-    pub(super) fn mark_namespace(&self, attributes: &mut Vec<KeyValue>, namespace: &str) {
-        if self.marks && !namespace.is_empty() {
+    pub(super) fn add_namespace_attribute(&self, attributes: &mut Vec<KeyValue>, namespace: &str) {
+        if self.k8sattributes && !namespace.is_empty() {
             attributes.push(text("service.namespace", namespace));
         }
     }

@@ -1,20 +1,19 @@
-//! When a fault is over: by a remedy that stands in the cluster's objects, by a person, or by itself.
+//! Decides when a fault ends: through a remedy in the cluster's objects, through a manual repair, or by itself.
 
 use super::lifecycle::ActiveFault;
-use super::{FaultKind, RemedyLuck};
+use super::{FaultKind, RemedyOutcome};
 use crate::cluster::SimCluster;
 use crate::truth::Remedier;
 
 impl FaultKind {
-    /// Its service's users notice. The others are risks or waste.
+    /// Returns true if the fault affects users. Other faults are risks or waste.
     #[must_use]
     pub const fn harms(self) -> bool {
         !matches!(self, Self::CertificateExpiring | Self::SuspiciousWorkload | Self::OverRequested | Self::IdleService)
     }
 
-    /// Slow and failing remedies are modelled for it.
     #[must_use]
-    pub const fn may_have_bad_luck(self) -> bool {
+    pub const fn has_unreliable_remedy(self) -> bool {
         matches!(
             self,
             Self::OomKill
@@ -34,7 +33,7 @@ impl SimCluster {
     pub(super) fn check_remedy(&mut self, index: usize) {
         let fault = &self.faults[index];
         let (kind, at, now) = (fault.plan.kind, fault.at, self.now);
-        if fault.person_at <= now {
+        if fault.manual_repair_at <= now {
             let by = if kind.ends_by_itself() { Remedier::Itself } else { Remedier::Person };
             self.end(index, by);
             return;
@@ -48,21 +47,21 @@ impl SimCluster {
             let wait = (self.faults[index].plan.person_after_s * 1000.0) as i64;
             let fault = &mut self.faults[index];
             fault.satisfied_at = Some(now);
-            fault.person_at = fault.person_at.min(now.plus_ms(wait));
+            fault.manual_repair_at = fault.manual_repair_at.min(now.plus_ms(wait));
             return;
         }
         let fault = &self.faults[index];
-        if let Some(since) = fault.satisfied_at.filter(|_| fault.plan.luck == RemedyLuck::Slow && slow_afterwards(kind)) {
+        if let Some(since) = fault.satisfied_at.filter(|_| fault.plan.luck == RemedyOutcome::Slow && is_delayed_after_change(kind)) {
             if now.since_ms(since) >= (fault.plan.slow_s * 1000.0) as i64 {
                 let by = fault.satisfied_by;
                 self.end(index, by);
             }
             return;
         }
-        if !self.satisfied(fault) {
-            // A certificate that is refused is known to have failed at once: the request stands, nothing comes.
+        if !self.is_remedy_applied(fault) {
+            // A refused certificate request never changes the certificate, so count it as failed immediately.
             let asked = kind == FaultKind::CertificateExpiring
-                && fault.plan.luck == RemedyLuck::Fails
+                && fault.plan.luck == RemedyOutcome::Fails
                 && !fault.failed_once
                 && self.services[at].certificate.as_ref().is_some_and(|c| c.requests > 0);
             if asked {
@@ -80,8 +79,8 @@ impl SimCluster {
         fault.truth.remedied_at.get_or_insert(now);
         fault.changed = true;
         match luck {
-            RemedyLuck::Fails if !fault.failed_once && kind != FaultKind::CertificateExpiring => self.fail_first(index),
-            RemedyLuck::Slow if slow_afterwards(kind) => {
+            RemedyOutcome::Fails if !fault.failed_once && kind != FaultKind::CertificateExpiring => self.fail_first(index),
+            RemedyOutcome::Slow if is_delayed_after_change(kind) => {
                 fault.satisfied_at = Some(now);
                 fault.satisfied_by = by;
             }
@@ -89,7 +88,7 @@ impl SimCluster {
         }
     }
 
-    /// The right remedy does nothing the first time; a person looks after it soon.
+    /// Makes the first attempt of the correct remedy fail, and schedules a manual repair.
     fn fail_first(&mut self, index: usize) {
         let (at, now) = (self.faults[index].at, self.now);
         let capacity = self.services[at].volume.as_ref().map_or(0.0, |v| v.capacity_bytes);
@@ -100,8 +99,8 @@ impl SimCluster {
         fault.failed_once = true;
         fault.changed = true;
         fault.truth.remedied_at.get_or_insert(now);
-        fault.person_at = fault.person_at.min(now.plus_ms(wait));
-        // What it takes the second time: newer pods, a still larger limit, volume or number of replicas.
+        fault.manual_repair_at = fault.manual_repair_at.min(now.plus_ms(wait));
+        // The second attempt needs newer pods, or an even larger limit, volume or replica count.
         fault.pods_before = now;
         fault.memory_demand_bytes *= 1.45;
         fault.volume_bytes = capacity;
@@ -109,13 +108,13 @@ impl SimCluster {
         fault.load_factor = (fault.load_factor * 1.3).max(crowd);
     }
 
-    /// The objects are as the right remedy leaves them.
-    fn satisfied(&self, fault: &ActiveFault) -> bool {
+    /// Returns true if the objects reflect the correct remedy.
+    fn is_remedy_applied(&self, fault: &ActiveFault) -> bool {
         let service = &self.services[fault.at];
         let desired = service.desired() as usize;
         let all_ready = service.ready_pods() >= desired;
-        // The controllers take what a person wrote up in the step after.
-        let taken_up = self.now.since_ms(fault.set_off) >= 3_000;
+        // The controllers see a manual change only in the next step.
+        let taken_up = self.now.since_ms(fault.started_at) >= 3_000;
         let replaced = || all_ready && service.pods.iter().all(|p| p.created_at > fault.pods_before);
         match fault.plan.kind {
             FaultKind::OomKill => all_ready && service.pods.iter().all(|p| p.memory_limit_bytes >= fault.memory_demand_bytes),
@@ -125,7 +124,7 @@ impl SimCluster {
                 taken_up
                     && image
                     && all_ready
-                    && service.pods.iter().all(|p| p.image != fault.bad_image && p.created_at > zero_unless_failed(fault))
+                    && service.pods.iter().all(|p| p.image != fault.bad_image && p.created_at > pod_creation_cutoff(fault))
             }
             FaultKind::LoadSurge => service.ready_pods() >= needed_replicas(fault, service.spec.usual_utilisation),
             FaultKind::DiskFilling => service.volume.as_ref().is_some_and(|v| v.capacity_bytes >= 1.2 * fault.volume_bytes),
@@ -137,13 +136,13 @@ impl SimCluster {
         }
     }
 
-    /// The remedy that the catalogue suggests was taken, and does harm.
+    /// Returns true if the catalogue's remedy was applied and made the fault worse.
     pub(super) fn made_worse(&self, fault: &ActiveFault) -> bool {
         let service = &self.services[fault.at];
         match fault.plan.kind {
             FaultKind::NoWayBack => {
                 service.deployment.as_ref().is_some_and(|d| d.image != fault.bad_image)
-                    && service.pods.iter().any(|p| p.ready() && p.image != fault.bad_image && p.created_at > fault.set_off)
+                    && service.pods.iter().any(|p| p.ready() && p.image != fault.bad_image && p.created_at > fault.started_at)
             }
             FaultKind::ScaleHurts => service.ready_pods() > fault.replicas as usize,
             _ => false,
@@ -157,11 +156,11 @@ impl SimCluster {
             fault.plan.kind,
             FaultKind::BadFeatureFlag | FaultKind::ThirdPartyOutage | FaultKind::ErrorSurge | FaultKind::BadDeployment | FaultKind::OomKill
         );
-        let restarted = || self.services[fault.at].pods.iter().all(|p| p.created_at > fault.set_off && p.ready());
+        let restarted = || self.services[fault.at].pods.iter().all(|p| p.created_at > fault.started_at && p.ready());
         let unchanged =
             self.services[fault.at].deployment.as_ref().is_some_and(|d| fault.bad_image.is_empty() || d.image == fault.bad_image);
         // A release replaces the pods by itself; only pods newer than the release's own rollout were restarted.
-        let wrong = fault.bad_image.is_empty() || self.services[fault.at].pods.iter().all(|p| p.created_at > fault.set_off.plus_ms(30_000));
+        let wrong = fault.bad_image.is_empty() || self.services[fault.at].pods.iter().all(|p| p.created_at > fault.started_at.plus_ms(30_000));
         if hideable && fault.plan.wrong_hides_s > 0.0 && fault.hidden_until.is_none() && unchanged && wrong && restarted() {
             let until = self.now.plus_ms((fault.plan.wrong_hides_s * 1000.0) as i64);
             self.faults[index].hidden_until = Some(until);
@@ -172,21 +171,21 @@ impl SimCluster {
         let service = &self.services[fault.at];
         let out = service.pods.iter().all(|p| p.image == fault.bad_image);
         let warm = || service.pods.iter().all(|p| p.ready() && self.now.since_ms(p.serving_since) > self.parameters.warm_after_s * 1000);
-        let undone = service.deployment.as_ref().is_some_and(|d| d.image != fault.bad_image) && self.now.since_ms(fault.set_off) > 10_000;
+        let undone = service.deployment.as_ref().is_some_and(|d| d.image != fault.bad_image) && self.now.since_ms(fault.started_at) > 10_000;
         (out && warm()) || undone
     }
 }
 
-fn zero_unless_failed(fault: &ActiveFault) -> picket_core::time::Timestamp {
+fn pod_creation_cutoff(fault: &ActiveFault) -> picket_core::time::Timestamp {
     if fault.failed_once { fault.pods_before } else { picket_core::time::Timestamp(i64::MIN) }
 }
 
-/// Kinds whose slowness comes after the remedy stands (volumes and certificates are slow in their controllers).
-const fn slow_afterwards(kind: FaultKind) -> bool {
+/// Returns true if a slow remedy's delay starts after the change is complete. For volumes and certificates, the controllers add the delay instead.
+const fn is_delayed_after_change(kind: FaultKind) -> bool {
     !matches!(kind, FaultKind::DiskFilling | FaultKind::CertificateExpiring)
 }
 
-/// Replicas that bring the load of each below four fifths.
+/// Returns the number of replicas that keeps utilisation below 80 %.
 pub(super) fn needed_replicas(fault: &ActiveFault, usual_utilisation: f64) -> usize {
     (f64::from(fault.replicas) * fault.load_factor * usual_utilisation / 0.8).ceil() as usize
 }

@@ -1,4 +1,4 @@
-//! What people do to a cluster besides picket: they repair what was broken, lift quarantines, and bring waste about.
+//! Simulates manual changes by operators, who repair faults, lift quarantines and introduce waste.
 
 use super::FaultKind;
 use super::lifecycle::{ActiveFault, FaultState};
@@ -9,8 +9,7 @@ use crate::topology::REQUEST_SHARE;
 use serde_json::json;
 
 impl SimCluster {
-    /// The repair of a person who has found the cause. A bad release and a stuck process are well when their fault is over; these are
-    /// states of the cluster, and stay until somebody changes them.
+    /// Repairs faults that persist in the cluster's state. Others, such as a bad release or a stuck process, need no change, because their effects stop when the fault ends.
     pub(super) fn repair_by_hand(&mut self, index: usize) {
         let fault = &self.faults[index];
         let (at, kind, used_before) = (fault.at, fault.plan.kind, fault.volume_used_bytes);
@@ -33,8 +32,8 @@ impl SimCluster {
         }
     }
 
-    /// Brings waste about where it is not there from the start.
-    pub(super) fn waste_anew(&mut self, index: usize) {
+    /// Restores the wasteful configuration if it has been corrected.
+    pub(super) fn reintroduce_waste(&mut self, index: usize) {
         let at = self.faults[index].at;
         let (spec, view) = (&self.services[at].spec, self.services[at].deployment.as_ref());
         let (cores, replicas) = (spec.cpu_request(), spec.replicas);
@@ -71,7 +70,7 @@ impl SimCluster {
         self.store.update(&key, |deployment| deployment["spec"]["replicas"] = json!(replicas));
     }
 
-    /// A workload that picket has quarantined is rebuilt, and let back in.
+    /// Lifts Picket's quarantine of each workload that has been rebuilt.
     pub(super) fn lift_quarantines(&mut self) {
         if !self.parameters.lift_quarantine {
             return;
