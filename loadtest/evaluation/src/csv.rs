@@ -11,7 +11,7 @@ pub(crate) struct Table {
     pub rows: Vec<Vec<String>>,
     /// The line of each row.
     lines: Vec<usize>,
-    /// Reads numbers as the whole table writes them.
+    /// Parses numbers in the format that the table uses.
     cells: Cells,
 }
 
@@ -29,14 +29,14 @@ impl Table {
         let table = Self { path: path.to_owned(), rows, lines, cells };
         let width = table.rows.first().map_or(0, Vec::len);
         match table.rows.iter().position(|row| row.len() != width) {
-            Some(row) => Err(table.wrong(row, &format!("{} cells where the first line has {width}", table.rows[row].len()))),
-            None if width < 2 => Err(table.wrong(0, "no table: fewer than two cells in the first line")),
+            Some(row) => Err(table.error_at(row, &format!("{} cells where the first line has {width}", table.rows[row].len()))),
+            None if width < 2 => Err(table.error_at(0, "not a table: fewer than two cells in the first line")),
             None => Ok(table),
         }
     }
 
     /// Returns an error about a row; rows are counted from 0.
-    pub fn wrong(&self, row: usize, why: &str) -> DatasetError {
+    pub fn error_at(&self, row: usize, why: &str) -> DatasetError {
         DatasetError::Malformed { path: self.path.clone(), line: self.lines.get(row).copied().unwrap_or(1), why: why.to_owned() }
     }
 
@@ -46,7 +46,7 @@ impl Table {
         if cell.is_empty() || cell.eq_ignore_ascii_case("nan") {
             return Ok(f64::NAN);
         }
-        let value = self.cells.number(cell).map_err(|why| self.wrong(row, &format!("column {}: {why}", column + 1)))?;
+        let value = self.cells.number(cell).map_err(|why| self.error_at(row, &format!("column {}: {why}", column + 1)))?;
         Ok(if value.is_finite() { value } else { f64::NAN })
     }
 
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_names_the_line_that_is_wrong() {
+    fn errors_include_line_number() {
         let at = Path::new("x.csv");
         let table = Table::parse(at, "a,b\r\n1,\"x, \"\"y\"\"\"\n,NaN\n").unwrap();
         assert_eq!(table.rows[1], ["1", "x, \"y\""]);
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_of_a_spreadsheet_reads_like_the_plain_one() {
+    fn parses_spreadsheet_export() {
         let table = Table::parse(Path::new("x.csv"), "A;B\r\n\"1\";2,5\r\n").unwrap();
         assert_eq!((table.column("b"), table.number(1, 0).unwrap(), table.number(1, 1).unwrap()), (Some(1), 1.0, 2.5));
     }

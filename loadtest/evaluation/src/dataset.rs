@@ -21,7 +21,7 @@ pub enum DatasetError {
         why: String,
     },
     /// A file has the wrong format.
-    #[error("{path}{}: {why}", of_line(*line))]
+    #[error("{path}{}: {why}", line_suffix(*line))]
     Malformed {
         path: PathBuf,
         /// The line, from 1; 0 if the error is about the whole file.
@@ -29,7 +29,7 @@ pub enum DatasetError {
         why: String,
     },
     /// A file or table that the data set needs is missing.
-    #[error("{path} holds no {what}")]
+    #[error("{path} contains no {what}")]
     Missing {
         /// The path of the data set.
         path: PathBuf,
@@ -37,7 +37,7 @@ pub enum DatasetError {
     },
 }
 
-fn of_line(line: usize) -> String {
+fn line_suffix(line: usize) -> String {
     if line == 0 { String::new() } else { format!(", line {line}") }
 }
 
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_an_archive_and_a_folder_of_archives_show_the_same_files() {
+    fn opens_folders_and_archives() {
         let home = tempfile::tempdir().unwrap();
         let plain = home.path().join("plain");
         std::fs::create_dir_all(plain.join("data/a")).unwrap();

@@ -12,4 +12,4 @@ pub mod retrieval;
 mod root_cause;
 
 pub use dataset::{Dataset, DatasetError};
-pub use root_cause::{Part, Placed, RootCauseReport};
+pub use root_cause::{PartScore, CaseResult, RootCauseReport};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// The result of one case.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Placed {
+pub struct CaseResult {
     /// The case's name in the data set.
     pub case: String,
     /// The part of the data set that it belongs to.
@@ -27,7 +27,7 @@ pub struct Placed {
 
 /// The scores of one part of a data set.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Part {
+pub struct PartScore {
     /// Number of cases.
     pub cases: usize,
     /// Share of cases with the true cause first.
@@ -61,26 +61,26 @@ pub struct RootCauseReport {
     /// Top 1, 3 and 5 with the largest z-score, for comparison.
     pub largest_z: [f64; 3],
     /// The scores of each part of the data set.
-    pub parts: BTreeMap<String, Part>,
+    pub parts: BTreeMap<String, PartScore>,
     /// The result of every case.
-    pub placed: Vec<Placed>,
+    pub placed: Vec<CaseResult>,
 }
 
 /// For each part: the number of normal windows, and the number of those in which a cause was named.
 pub(crate) type NormalWindows = BTreeMap<String, (usize, usize)>;
 
-fn share(placed: &[&Placed], within: impl Fn(&Placed) -> bool) -> f64 {
+fn share(placed: &[&CaseResult], within: impl Fn(&CaseResult) -> bool) -> f64 {
     placed.iter().filter(|p| within(p)).count() as f64 / placed.len().max(1) as f64
 }
 
-fn part(placed: &[&Placed], (windows, named): (usize, usize)) -> Part {
+fn part(placed: &[&CaseResult], (windows, named): (usize, usize)) -> PartScore {
     let top = |k: usize| share(placed, |p| p.position.is_some_and(|at| at <= k));
     let specificity = (windows > 0).then(|| 1.0 - named as f64 / windows as f64);
-    Part { cases: placed.len(), top1: top(1), top3: top(3), top5: top(5), specificity }
+    PartScore { cases: placed.len(), top1: top(1), top3: top(3), top5: top(5), specificity }
 }
 
 impl RootCauseReport {
-    pub(crate) fn new(placed: Vec<Placed>, normal: &NormalWindows) -> Self {
+    pub(crate) fn new(placed: Vec<CaseResult>, normal: &NormalWindows) -> Self {
         let all: Vec<_> = placed.iter().collect();
         let total = normal.values().fold((0, 0), |sum, (windows, named)| (sum.0 + windows, sum.1 + named));
         let whole = part(&all, total);

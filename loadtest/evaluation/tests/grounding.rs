@@ -21,7 +21,7 @@ fn folder() -> Option<PathBuf> {
 }
 
 #[test]
-fn the_cache_answers_for_other_instances_and_never_for_other_alerts() {
+fn cache_hits_only_for_same_alert() {
     let Some(folder) = folder() else { return };
     for named in [true, false] {
         let report = reuse(&alerts(&folder.join("queries-dev.jsonl"), named).unwrap(), &HashEmbedder, CacheSettings::default()).unwrap();
@@ -33,7 +33,7 @@ fn the_cache_answers_for_other_instances_and_never_for_other_alerts() {
 }
 
 #[test]
-fn what_is_left_of_the_passages_still_tells_the_right_one() {
+fn compression_preserves_best_passage() {
     let Some(folder) = folder() else { return };
     let retriever = Retriever::new(documents(&folder.join("documents.jsonl.xz")).unwrap(), None).unwrap();
     for named in [true, false] {

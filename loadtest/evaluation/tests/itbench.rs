@@ -5,7 +5,7 @@ use picket_evaluation::{Dataset, itbench};
 use std::path::PathBuf;
 
 #[test]
-fn itbench_is_read_whole_and_nothing_is_acted_on_wrongly() {
+fn itbench_has_no_wrong_actions() {
     let beside = || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
     let path = std::env::var_os("PICKET_DATA").map_or_else(beside, PathBuf::from).join("itbench");
     if !path.exists() {

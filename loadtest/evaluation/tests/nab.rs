@@ -46,7 +46,7 @@ const EXPECTED: [(&str, [f64; 3]); 3] = [
 ];
 
 #[test]
-fn published_detectors_score_what_they_are_known_to() {
+fn reproduces_published_scores() {
     let Some(set) = set() else { return };
     let corpus = Corpus::read(&set).unwrap();
     for (detector, expected) in EXPECTED {
@@ -59,7 +59,7 @@ fn published_detectors_score_what_they_are_known_to() {
 }
 
 #[test]
-fn pickets_detector_holds_up() {
+fn detector_beats_published_baseline() {
     let Some(set) = set() else { return };
     let report = evaluate(&set, |_, _| ()).unwrap();
     println!("{}", serde_json::to_string_pretty(&report).unwrap());
@@ -75,7 +75,7 @@ fn scored(corpus: &Corpus) -> NabReport {
 
 /// The scores must not depend on the unit, the zero point or the start time of a series.
 #[test]
-fn other_units_and_times_score_the_same() {
+fn score_is_independent_of_unit_and_time() {
     let Some(set) = set() else { return };
     let plain = Corpus::read(&set).unwrap();
     let moved = |factor: f64, offset: f64, ms: i64| {

@@ -2,7 +2,7 @@
 //! if they are there. The search with the model is tested in `shared/embedding/src/tests.rs`.
 
 use picket_diagnosis::Retriever;
-use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, harder, questions};
+use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, strip_alert_name, questions};
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -16,11 +16,11 @@ fn report(hard: bool) -> Option<RetrievalReport> {
         return None;
     }
     let asked = questions(&set.join("queries-dev.jsonl"), hard).unwrap();
-    let mut shelf = documents(&set.join("documents.jsonl.xz")).unwrap();
+    let mut runbooks = documents(&set.join("documents.jsonl.xz")).unwrap();
     if hard {
-        shelf = shelf.iter().map(harder).collect();
+        runbooks = runbooks.iter().map(strip_alert_name).collect();
     }
-    let retriever = Retriever::new(shelf, None).unwrap();
+    let retriever = Retriever::new(runbooks, None).unwrap();
     let started = Instant::now();
     let report = evaluate(&retriever, &asked, || started.elapsed().as_secs_f64() * 1000.0, |_, _| ()).unwrap();
     eprintln!("hard {hard}: recall@1 {:.3}, recall@5 {:.3}, MRR {:.3}", report.recall_at_1, report.recall_at_5, report.mrr);
@@ -28,14 +28,14 @@ fn report(hard: bool) -> Option<RetrievalReport> {
 }
 
 #[test]
-fn words_alone_find_a_named_alert() {
+fn keyword_search_meets_recall_with_names() {
     let Some(report) = report(false) else { return };
     assert_eq!(report.queries_without_document, 0);
     assert!(report.recall_at_1 >= 0.89 && report.recall_at_5 >= 0.98, "{report:?}");
 }
 
 #[test]
-fn words_alone_find_most_without_the_name() {
+fn keyword_search_meets_recall_without_names() {
     let Some(report) = report(true) else { return };
     assert!(report.recall_at_1 >= 0.70 && report.recall_at_5 >= 0.92, "{report:?}");
 }

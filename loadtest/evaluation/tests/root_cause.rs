@@ -34,7 +34,7 @@ fn show(report: &RootCauseReport) {
 }
 
 #[test]
-fn petshop_holds_its_floor() {
+fn petshop_meets_minimum_scores() {
     let Some(set) = set("petshop") else { return };
     let report = petshop::evaluate(&set, |_, _| ()).unwrap();
     show(&report);
@@ -42,7 +42,7 @@ fn petshop_holds_its_floor() {
 }
 
 #[test]
-fn nezha_online_boutique_holds_its_floor() {
+fn nezha_online_boutique_meets_minimum_scores() {
     let Some(set) = set("nezha") else { return };
     let report = nezha::evaluate(&set, "2022-08-22", |_, _| ()).unwrap();
     show(&report);
@@ -50,7 +50,7 @@ fn nezha_online_boutique_holds_its_floor() {
 }
 
 #[test]
-fn nezha_train_ticket_holds_its_floor() {
+fn nezha_train_ticket_meets_minimum_scores() {
     let Some(set) = set("nezha") else { return };
     let report = nezha::evaluate(&set, "2023-01-29", |_, _| ()).unwrap();
     show(&report);

@@ -54,7 +54,7 @@ fn instance(number: usize) -> [String; 4] {
 }
 
 /// Adds the names of a pod and its node to an alert's text, as in an alert from a real cluster.
-fn about(text: &str, number: usize) -> String {
+fn add_instance_names(text: &str, number: usize) -> String {
     let [pod, node, address, volume] = instance(number);
     let (first, rest) = text.split_once(". ").unwrap_or((text, ""));
     format!("{first} (pod {pod} on {node}, instance {address}). {rest} Volume {volume}.")
@@ -68,7 +68,7 @@ fn question(alert: &AlertText, number: usize, key: Option<&str>) -> Question {
         runbook_version: "1".to_owned(),
         catalogue_version: "1".to_owned(),
     };
-    Question::new(key, ServiceId::new("east", "shop", "cart"), &about(&alert.text, number), &[])
+    Question::new(key, ServiceId::new("east", "shop", "cart"), &add_instance_names(&alert.text, number), &[])
 }
 
 /// Returns an answer that carries the alert's name, so that it can be recognised.
@@ -94,12 +94,12 @@ pub fn reuse(alerts: &[AlertText], embedder: &dyn Embedder, settings: CacheSetti
     const NOW: Timestamp = Timestamp(0);
     let mut cache = SemanticCache::new(CacheSettings { entries_max: alerts.len(), ..settings });
     let embed = |question: &Question| Ok(embedder.embed(&[question.text().to_owned()])?.pop().unwrap_or_default());
-    let mut told = Vec::new();
+    let mut cached_vectors = Vec::new();
     for (number, alert) in alerts.iter().enumerate() {
         let first = question(alert, number, None);
         let vector = embed(&first)?;
         cache.put(first, vector.clone(), answer(alert), NOW);
-        told.push(vector);
+        cached_vectors.push(vector);
     }
     let mut report = ReuseReport { askings: alerts.len(), ..ReuseReport::default() };
     let is_same = |found: &Answer, alert: &AlertText| found.passages.iter().all(|p| p.document.0 == alert.alert);
@@ -113,7 +113,7 @@ pub fn reuse(alerts: &[AlertText], embedder: &dyn Embedder, settings: CacheSetti
         // cannot hide the other one.
         let keyless = question(alert, number + alerts.len(), Some("any"));
         let mut is_alike = false;
-        for (other, other_vector) in alerts.iter().zip(&told).filter(|(other, _)| other.alert != alert.alert) {
+        for (other, other_vector) in alerts.iter().zip(&cached_vectors).filter(|(other, _)| other.alert != alert.alert) {
             let mut single = SemanticCache::new(CacheSettings { entries_max: 1, ..settings });
             single.put(question(other, 0, Some("any")), other_vector.clone(), answer(other), NOW);
             let near = other_vector.iter().zip(&vector).map(|(a, b)| f64::from(a * b)).sum::<f64>() >= settings.similarity_min;

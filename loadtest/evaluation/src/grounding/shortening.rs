@@ -60,7 +60,7 @@ fn figures(text: &str) -> Vec<&str> {
 }
 
 /// Returns how many items of the whole text are left, and how many it had.
-fn kept<'a>(whole: &'a str, left: &'a str, of: impl Fn(&'a str) -> Vec<&'a str>) -> (usize, usize) {
+fn count_retained<'a>(whole: &'a str, left: &'a str, of: impl Fn(&'a str) -> Vec<&'a str>) -> (usize, usize) {
     let (whole, left) = (of(whole), of(left));
     (whole.iter().filter(|one| left.contains(one)).count(), whole.len())
 }
@@ -93,7 +93,7 @@ pub fn shortening(
         (before, after) = (before + tokens(&whole), after + tokens(&left));
         right = (right.0 + usize::from(is_right(&whole, question)), right.1 + usize::from(is_right(&left, question)));
         for (whole, left) in whole.iter().zip(&left).filter(|(p, _)| question.relevant.contains(&p.document)) {
-            let (code, digits) = (kept(&whole.text, &left.text, commands), kept(&whole.text, &left.text, figures));
+            let (code, digits) = (count_retained(&whole.text, &left.text, commands), count_retained(&whole.text, &left.text, figures));
             lines = (lines.0 + code.0, lines.1 + code.1);
             numbers = (numbers.0 + digits.0, numbers.1 + digits.1);
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The score of each anomaly, in standard deviations. It is fixed, because an alert contains no measured value, only that a threshold
 /// was exceeded.
-const DIRECT: f64 = 10.0;
+const ALERT_SCORE: f64 = 10.0;
 
 /// Returns the symptom that an alert stands for, or `None` if picket has no such symptom. These
 /// alerts have none: `NoDatabaseOperations` and `NoRequestsOpened` (missing calls; picket only
@@ -28,7 +28,7 @@ pub(super) fn symptom(alert: &str) -> Option<Symptom> {
 }
 
 /// The alerts of a scenario after conversion.
-pub(super) struct Shown {
+pub(super) struct ConvertedAlerts {
     /// One anomaly per service and symptom, ordered by service.
     pub anomalies: Vec<Anomaly>,
     /// Number of alerts without a symptom, by alert id.
@@ -38,14 +38,14 @@ pub(super) struct Shown {
 }
 
 /// Converts all alerts. Each anomaly begins at `at` and was last seen then.
-pub(super) fn shown(truth: &Truth, at: Timestamp) -> Shown {
+pub(super) fn convert_alerts(truth: &Truth, at: Timestamp) -> ConvertedAlerts {
     let (mut found, mut unknown, mut unplaced) = (BTreeSet::new(), BTreeMap::new(), 0);
     for alert in &truth.alerts {
         let Some(symptom) = symptom(&alert.id) else {
             *unknown.entry(alert.id.clone()).or_default() += 1;
             continue;
         };
-        match alert.group.as_deref().and_then(|group| truth.shows(group)) {
+        match alert.group.as_deref().and_then(|group| truth.service_of(group)) {
             Some(service) => {
                 found.insert((service, symptom));
             }
@@ -61,7 +61,7 @@ pub(super) fn shown(truth: &Truth, at: Timestamp) -> Shown {
             symptom,
             detector: DetectorKind::Direct,
             series: "alert".to_owned(),
-            score: DIRECT,
+            score: ALERT_SCORE,
             direction,
             value,
             expected,
@@ -71,7 +71,7 @@ pub(super) fn shown(truth: &Truth, at: Timestamp) -> Shown {
             object: None,
         }
     });
-    Shown { anomalies: anomalies.collect(), unknown, unplaced }
+    ConvertedAlerts { anomalies: anomalies.collect(), unknown, unplaced }
 }
 
 #[cfg(test)]
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn alerts_mean_what_they_say_or_nothing() {
+    fn maps_only_known_alerts() {
         assert_eq!(symptom("HighRequestLatency"), Some(Symptom::LatencyHigh));
         assert_eq!(symptom("NoRequestsReceived"), Some(Symptom::TrafficLow));
         assert_eq!(symptom("KubeHpaMaxedOut"), None);

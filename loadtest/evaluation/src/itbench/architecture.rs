@@ -49,7 +49,7 @@ pub(super) fn graph(at: Timestamp) -> ServiceGraph {
 }
 
 /// Normalises a name: older releases of the demo wrote `adservice` and `frontendproxy`.
-fn spelling(name: &str) -> String {
+fn normalise_name(name: &str) -> String {
     let letters: String = name.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect();
     match letters.strip_suffix("service") {
         Some(short) if !short.is_empty() => short.to_owned(),
@@ -59,9 +59,9 @@ fn spelling(name: &str) -> String {
 
 /// Returns the demo's service with this name, in any of its spellings.
 pub(super) fn service(name: &str) -> Option<ServiceId> {
-    let wanted = spelling(name);
+    let wanted = normalise_name(name);
     let mut known = CALLS.iter().flat_map(|(caller, callees)| std::iter::once(caller).chain(callees.iter()));
-    known.find(|known| spelling(known) == wanted).map(|known| id(known))
+    known.find(|known| normalise_name(known) == wanted).map(|known| id(known))
 }
 
 #[cfg(test)]
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_graph_has_the_demos_services_in_all_their_spellings_and_nothing_else() {
+    fn resolves_only_demo_services() {
         let graph = graph(Timestamp(0));
         for name in ["ad", "adservice", "AdService", "productcatalog", "frontendproxy", "fraud-detection", "kafka"] {
             let found = service(name).unwrap();

@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 /// Kinds whose alerts belong to a service.
 const WORKLOADS: [&str; 7] = ["Pod", "Service", "ServiceOperation", "Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"];
 /// Namespaces in which the demo's entities may be; injected faults have a namespace of their own.
-const DEMO: [&str; 2] = [NAMESPACE, "chaos-mesh"];
-/// Suffixes of group ids.
-const TAILS: [&str; 4] = ["-service", "-pod", "-deployment", "-statefulset"];
+const DEMO_NAMESPACES: [&str; 2] = [NAMESPACE, "chaos-mesh"];
+const ID_SUFFIXES: [&str; 4] = ["-service", "-pod", "-deployment", "-statefulset"];
 
 /// Returns the name at the beginning of a filter, for example `checkout` for `checkout\b`,
 /// `checkout-.*` and `.*checkout-[a-z0-9]+$`, or `None` if there is none.
@@ -27,10 +26,10 @@ pub(super) fn literal(filter: &str) -> Option<&str> {
 }
 
 /// Returns the name in a group id: `ad` for `ad-service-1` and `ad-pod`.
-pub(super) fn bare(id: &str) -> &str {
+pub(super) fn base_name(id: &str) -> &str {
     let unnumbered = id.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('-');
     let unnumbered = if unnumbered.is_empty() { id } else { unnumbered };
-    TAILS.iter().find_map(|tail| unnumbered.strip_suffix(tail)).unwrap_or(unnumbered)
+    ID_SUFFIXES.iter().find_map(|tail| unnumbered.strip_suffix(tail)).unwrap_or(unnumbered)
 }
 
 impl Group {
@@ -38,12 +37,12 @@ impl Group {
     /// else the name in its id.
     fn names(&self) -> Vec<&str> {
         let found: Vec<_> = self.filters.iter().filter_map(|filter| literal(filter)).collect();
-        if found.is_empty() { vec![self.name.as_deref().unwrap_or_else(|| bare(&self.id))] } else { found }
+        if found.is_empty() { vec![self.name.as_deref().unwrap_or_else(|| base_name(&self.id))] } else { found }
     }
 
     /// Returns the demo's services that belong to the group.
     fn services(&self) -> Vec<ServiceId> {
-        if self.namespace.as_deref().is_some_and(|namespace| !DEMO.contains(&namespace)) {
+        if self.namespace.as_deref().is_some_and(|namespace| !DEMO_NAMESPACES.contains(&namespace)) {
             return Vec::new();
         }
         self.names().into_iter().filter_map(architecture::service).collect()
@@ -57,8 +56,8 @@ impl Truth {
 
     /// Returns the service that an alert on this group belongs to, or `None` if the group is not a
     /// workload. If no group has the id, the service is taken from the id itself.
-    pub(super) fn shows(&self, id: &str) -> Option<ServiceId> {
-        let Some(group) = self.group(id) else { return architecture::service(bare(id)) };
+    pub(super) fn service_of(&self, id: &str) -> Option<ServiceId> {
+        let Some(group) = self.group(id) else { return architecture::service(base_name(id)) };
         if group.kind.as_deref().is_some_and(|kind| !WORKLOADS.contains(&kind)) {
             return None;
         }
@@ -95,7 +94,7 @@ impl Truth {
                 break;
             }
         }
-        let named = |id: &str| self.group(id).map_or_else(|| architecture::service(bare(id)).into_iter().collect(), Group::services);
+        let named = |id: &str| self.group(id).map_or_else(|| architecture::service(base_name(id)).into_iter().collect(), Group::services);
         same.into_iter().flat_map(named).collect()
     }
 }
@@ -105,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn filters_and_ids_give_names() {
+    fn extracts_names_from_filters_and_ids() {
         for (filter, name) in [
             (r"checkout\b", Some("checkout")),
             ("checkout-.*", Some("checkout")),
@@ -125,7 +124,7 @@ mod tests {
         for (id, name) in
             [("ad-service-1", "ad"), ("ad-pod", "ad"), ("product-catalog-deployment-12", "product-catalog"), ("7", "7"), ("", "")]
         {
-            assert_eq!(bare(id), name, "{id}");
+            assert_eq!(base_name(id), name, "{id}");
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Runs picket's live diagnosis on the alerts of every scenario.
 
-use super::alerts::{Shown, shown};
+use super::alerts::{ConvertedAlerts, convert_alerts};
 use super::architecture::graph;
 use super::read::{Scenario, Truth, scenarios};
-use super::report::{ItBenchError, ItBenchReport, Judged, Outcome};
+use super::report::{ItBenchError, ItBenchReport, ScenarioResult, Outcome};
 use crate::Dataset;
 use picket_core::anomaly::Anomaly;
 use picket_core::diagnosis::Verdict;
@@ -59,24 +59,24 @@ fn incident(name: &str, mut anomalies: Vec<Anomaly>, context: &DiagnosisContext)
     Some((incident, ranked))
 }
 
-fn judge(
+fn evaluate_scenario(
     name: &str,
     truth: &Truth,
     anomalies: Vec<Anomaly>,
     engine: &EvidenceEngine,
     context: &DiagnosisContext,
-) -> Result<Judged, ItBenchError> {
+) -> Result<ScenarioResult, ItBenchError> {
     let right = truth.accepted();
     let roots = truth.roots().map(|group| format!("{} {}", group.kind.as_deref().unwrap_or("entity"), group.id));
-    let mut judged = Judged {
+    let mut judged = ScenarioResult {
         scenario: name.to_owned(),
         outcome: if truth.root_services().is_empty() { Outcome::NotRankable } else { Outcome::Case },
         roots: roots.collect(),
         right: right.iter().map(|service| service.name.clone()).collect(),
-        ..Judged::default()
+        ..ScenarioResult::default()
     };
     let Some((incident, ranked)) = incident(name, anomalies, context) else {
-        return Ok(Judged { outcome: Outcome::NoAlerts, ..judged });
+        return Ok(ScenarioResult { outcome: Outcome::NoAlerts, ..judged });
     };
     judged.position = ranked.iter().position(|place| right.contains(&place.service)).map(|at| at + 1);
     judged.ranked = ranked.len();
@@ -113,23 +113,23 @@ pub fn evaluate(set: &Dataset, mut progress: impl FnMut(usize, usize)) -> Result
     let context = context(&Arc::new(graph(NOW)));
     let (mut report, mut by_chance) = (ItBenchReport::default(), 0.0);
     for (done, (name, Scenario { category, truth })) in scenarios.into_iter().enumerate() {
-        let mut judged = Judged { scenario: name.clone(), ..Judged::default() };
+        let mut judged = ScenarioResult { scenario: name.clone(), ..ScenarioResult::default() };
         if let Some(truth) = truth {
-            let Shown { anomalies, unknown, unplaced } = shown(&truth, NOW);
+            let ConvertedAlerts { anomalies, unknown, unplaced } = convert_alerts(&truth, NOW);
             report.alerts += truth.alerts.len();
             report.alerts_unknown += unknown.values().sum::<usize>();
             report.alerts_unplaced += unplaced;
             unknown.into_iter().for_each(|(id, count)| *report.unknown.entry(id).or_default() += count);
             let services: BTreeSet<_> = anomalies.iter().map(|a| a.service.clone()).collect();
-            judged = judge(&name, &truth, anomalies, &engine, &context)?;
+            judged = evaluate_scenario(&name, &truth, anomalies, &engine, &context)?;
             if judged.outcome == Outcome::Case {
                 by_chance += services.intersection(&truth.accepted()).count() as f64 / services.len() as f64;
             }
         }
-        report.judged.push(Judged { category, ..judged });
+        report.judged.push(ScenarioResult { category, ..judged });
         progress(done + 1, total);
     }
-    report.add_up();
+    report.compute_totals();
     report.top1_by_chance = by_chance / report.cases.max(1) as f64;
     Ok(report)
 }

@@ -10,7 +10,7 @@ mod read;
 mod report;
 
 pub use evaluate::evaluate;
-pub use report::{ItBenchError, ItBenchReport, Judged, Outcome};
+pub use report::{ItBenchError, ItBenchReport, ScenarioResult, Outcome};
 
 #[cfg(test)]
 mod tests;

@@ -50,82 +50,82 @@ pub(super) struct Scenario {
 }
 
 /// A value with its path in the file, for error messages.
-struct At<'a> {
+struct LocatedValue<'a> {
     path: &'a Path,
     key: String,
     value: &'a Value,
 }
 
-impl<'a> At<'a> {
-    fn wrong(&self, why: &str) -> DatasetError {
-        let key = if self.key.is_empty() { "the whole" } else { &self.key };
+impl<'a> LocatedValue<'a> {
+    fn malformed(&self, why: &str) -> DatasetError {
+        let key = if self.key.is_empty() { "top level" } else { &self.key };
         DatasetError::Malformed { path: self.path.to_owned(), line: 0, why: format!("{key}: {why}") }
     }
 
     /// Returns a field, or null if it is missing.
-    fn get(&self, name: &str) -> At<'a> {
+    fn get(&self, name: &str) -> LocatedValue<'a> {
         let key = if self.key.is_empty() { name.to_owned() } else { format!("{}.{name}", self.key) };
-        At { path: self.path, key, value: self.value.get(name).unwrap_or(&Value::Null) }
+        LocatedValue { path: self.path, key, value: self.value.get(name).unwrap_or(&Value::Null) }
     }
 
     /// Returns the entries of a list, or none if it is missing.
-    fn list(&self) -> Result<Vec<At<'a>>, DatasetError> {
+    fn list(&self) -> Result<Vec<LocatedValue<'a>>, DatasetError> {
         let entries = match self.value {
             Value::Null => return Ok(Vec::new()),
             Value::Array(entries) if entries.len() <= LIST_MAX => entries,
-            Value::Array(_) => return Err(self.wrong(&format!("more than {LIST_MAX} entries"))),
-            _ => return Err(self.wrong("a list is expected")),
+            Value::Array(_) => return Err(self.malformed(&format!("more than {LIST_MAX} entries"))),
+            _ => return Err(self.malformed("expected a list")),
         };
-        let entry = |(number, value)| At { path: self.path, key: format!("{}[{number}]", self.key), value };
+        let entry = |(number, value)| LocatedValue { path: self.path, key: format!("{}[{number}]", self.key), value };
         Ok(entries.iter().enumerate().map(entry).collect())
     }
 
-    fn text_if_any(&self) -> Result<Option<String>, DatasetError> {
+    fn optional_text(&self) -> Result<Option<String>, DatasetError> {
         match self.value {
             Value::Null => Ok(None),
             Value::String(text) => Ok(Some(text.clone())),
-            _ => Err(self.wrong("a text is expected")),
+            _ => Err(self.malformed("expected a string")),
         }
     }
 
     fn text(&self) -> Result<String, DatasetError> {
-        self.text_if_any()?.filter(|text| !text.is_empty()).ok_or_else(|| self.wrong("a text is expected, and there is none"))
+        self.optional_text()?.filter(|text| !text.is_empty()).ok_or_else(|| self.malformed("expected a non-empty string"))
     }
 
-    /// Returns a list of texts; a single text counts as a list of one.
+    /// Returns a list of strings. A single string counts as a list of one.
     fn texts(&self) -> Result<Vec<String>, DatasetError> {
         if self.value.is_string() {
             return Ok(vec![self.text()?]);
         }
-        self.list()?.iter().map(At::text).collect()
+        self.list()?.iter().map(LocatedValue::text).collect()
     }
 
     fn flag(&self) -> Result<bool, DatasetError> {
         match self.value {
             Value::Null => Ok(false),
             Value::Bool(flag) => Ok(*flag),
-            _ => Err(self.wrong("true or false is expected")),
+            _ => Err(self.malformed("expected true or false")),
         }
     }
 }
 
 fn content(path: &Path) -> Result<String, DatasetError> {
     let io = |error| DatasetError::Io { path: path.to_owned(), error };
-    let wrong = |why: String| DatasetError::Malformed { path: path.to_owned(), line: 0, why };
+    let malformed = |why: String| DatasetError::Malformed { path: path.to_owned(), line: 0, why };
     let mut bytes = Vec::new();
     std::fs::File::open(path).map_err(io)?.take(FILE_MAX + 1).read_to_end(&mut bytes).map_err(io)?;
     if bytes.len() as u64 > FILE_MAX {
-        return Err(wrong(format!("it is longer than {FILE_MAX} bytes")));
+        return Err(malformed(format!("the file is longer than {FILE_MAX} bytes")));
     }
-    picket_token_file::text::decode(&bytes).map(Into::into).map_err(|error| wrong(error.to_string()))
+    picket_token_file::text::decode(&bytes).map(Into::into).map_err(|error| malformed(error.to_string()))
 }
 
-fn group(at: &At<'_>) -> Result<Group, DatasetError> {
+fn group(at: &LocatedValue<'_>) -> Result<Group, DatasetError> {
     Ok(Group {
         id: at.get("id").text()?,
-        kind: at.get("kind").text_if_any()?,
-        namespace: at.get("namespace").text_if_any()?,
-        name: at.get("name").text_if_any()?,
+        kind: at.get("kind").optional_text()?,
+        namespace: at.get("namespace").optional_text()?,
+        name: at.get("name").optional_text()?,
         filters: at.get("filter").texts()?,
         root_cause: at.get("root_cause").flag()?,
     })
@@ -138,25 +138,25 @@ fn truth(path: &Path) -> Result<Truth, DatasetError> {
         line: error.location().map_or(0, |at| at.line() as usize),
         why: error.to_string(),
     })?;
-    let whole = At { path, key: String::new(), value: &value };
+    let whole = LocatedValue { path, key: String::new(), value: &value };
     let spec = whole.get("spec");
     let spec = if spec.value.is_null() { whole } else { spec };
     let groups: Vec<_> = spec.get("groups").list()?.iter().map(group).collect::<Result<_, _>>()?;
     if groups.is_empty() {
-        return Err(spec.get("groups").wrong("a list of groups is expected, and there is none"));
+        return Err(spec.get("groups").malformed("expected a non-empty list of groups"));
     }
-    let alert = |at: &At<'_>| Ok(Alert { id: at.get("id").text()?, group: at.get("group_id").text_if_any()? });
+    let alert = |at: &LocatedValue<'_>| Ok(Alert { id: at.get("id").text()?, group: at.get("group_id").optional_text()? });
     Ok(Truth {
         groups,
         alerts: spec.get("alerts").list()?.iter().map(alert).collect::<Result<_, DatasetError>>()?,
-        aliases: spec.get("aliases").list()?.iter().map(At::texts).collect::<Result<_, _>>()?,
+        aliases: spec.get("aliases").list()?.iter().map(LocatedValue::texts).collect::<Result<_, _>>()?,
     })
 }
 
 fn category(path: &Path) -> Result<Option<String>, DatasetError> {
-    let wrong = |e: serde_json::Error| DatasetError::Malformed { path: path.to_owned(), line: e.line(), why: e.to_string() };
-    let value: Value = serde_json::from_str(&content(path)?).map_err(wrong)?;
-    At { path, key: String::new(), value: &value }.get("category").text_if_any()
+    let malformed = |e: serde_json::Error| DatasetError::Malformed { path: path.to_owned(), line: e.line(), why: e.to_string() };
+    let value: Value = serde_json::from_str(&content(path)?).map_err(malformed)?;
+    LocatedValue { path, key: String::new(), value: &value }.get("category").optional_text()
 }
 
 /// Reads every scenario. Its name is the path of its folder in the data set
@@ -173,7 +173,7 @@ pub(super) fn scenarios(set: &Dataset) -> Result<BTreeMap<String, Scenario>, ItB
             (Some("groundtruth"), Some("yaml" | "yml")) => {
                 let scenario = found.entry(name).or_default();
                 if scenario.truth.is_some() {
-                    let why = "its scenario has another truth".to_owned();
+                    let why = "duplicate ground truth for this scenario".to_owned();
                     return Err(DatasetError::Malformed { path, line: 0, why }.into());
                 }
                 scenario.truth = Some(truth(&path)?);

@@ -31,7 +31,7 @@ pub enum Outcome {
 
 /// The result of one scenario.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Judged {
+pub struct ScenarioResult {
     /// The scenario's name in the data set.
     pub scenario: String,
     /// `sre` or `finops`, if the data set says so.
@@ -104,13 +104,13 @@ pub struct ItBenchReport {
     /// Alerts without a symptom, counted by id.
     pub unknown: BTreeMap<String, usize>,
     /// The result of every scenario.
-    pub judged: Vec<Judged>,
+    pub judged: Vec<ScenarioResult>,
 }
 
 impl ItBenchReport {
     /// Computes the totals from the judged scenarios. The alert counts are added elsewhere.
-    pub(super) fn add_up(&mut self) {
-        let count = |which: &dyn Fn(&Judged) -> bool| self.judged.iter().filter(|one| which(one)).count();
+    pub(super) fn compute_totals(&mut self) {
+        let count = |which: &dyn Fn(&ScenarioResult) -> bool| self.judged.iter().filter(|one| which(one)).count();
         let of = |outcome: Outcome| count(&|one| one.outcome == outcome);
         let cases = of(Outcome::Case);
         let share = |within: usize| {

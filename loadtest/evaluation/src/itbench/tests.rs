@@ -1,7 +1,7 @@
 //! Tests with a small handwritten data set in the benchmark's format.
 
 use super::read::scenarios;
-use super::{ItBenchError, ItBenchReport, Judged, Outcome, evaluate};
+use super::{ItBenchError, ItBenchReport, ScenarioResult, Outcome, evaluate};
 use crate::{Dataset, DatasetError};
 use std::path::Path;
 
@@ -50,7 +50,7 @@ groups:
   - {id: cart, kind: Service, namespace: other-shop, filter: ['cart\b'], root_cause: true}
 ";
 
-fn made(home: &Path) {
+fn write_dataset(home: &Path) {
     for folder in ["groundtruth", "scenarios", "faults"] {
         std::fs::create_dir_all(home.join(folder)).unwrap();
     }
@@ -67,12 +67,12 @@ fn judged(home: &Path) -> Result<ItBenchReport, ItBenchError> {
 }
 
 #[test]
-fn the_cause_that_shows_is_ranked_and_everything_else_is_counted_apart() {
+fn ranks_cases_and_counts_other_outcomes() {
     let home = tempfile::tempdir().unwrap();
-    made(home.path());
-    let mut told = Vec::new();
-    let report = evaluate(&Dataset::open(home.path()).unwrap(), |done, total| told.push((done, total))).unwrap();
-    assert_eq!(told, [(1, 4), (2, 4), (3, 4), (4, 4)]);
+    write_dataset(home.path());
+    let mut progress = Vec::new();
+    let report = evaluate(&Dataset::open(home.path()).unwrap(), |done, total| progress.push((done, total))).unwrap();
+    assert_eq!(progress, [(1, 4), (2, 4), (3, 4), (4, 4)]);
     let parts = (report.scenarios, report.cases, report.not_rankable, report.no_alerts, report.no_truth);
     assert_eq!(parts, (4, 1, 1, 1, 1), "{report:?}");
     assert_eq!((report.alerts, report.alerts_unknown, report.alerts_unplaced), (10, 3, 2), "{report:?}");
@@ -90,15 +90,15 @@ fn the_cause_that_shows_is_ranked_and_everything_else_is_counted_apart() {
 }
 
 #[test]
-fn wrong_names_and_wrong_acts_are_counted_in_every_scenario_that_is_diagnosed() {
-    let one = |outcome, position, named: Option<bool>, act: Option<bool>| Judged {
+fn counts_wrong_causes_and_actions() {
+    let one = |outcome, position, named: Option<bool>, act: Option<bool>| ScenarioResult {
         outcome,
         position,
         named: named.map(|_| "cart".to_owned()),
         named_wrong: named == Some(false),
         act: act.map(|_| "rollout_restart cart".to_owned()),
         act_wrong: act == Some(false),
-        ..Judged::default()
+        ..ScenarioResult::default()
     };
     let judged = vec![
         one(Outcome::Case, Some(1), Some(true), Some(true)),
@@ -108,17 +108,17 @@ fn wrong_names_and_wrong_acts_are_counted_in_every_scenario_that_is_diagnosed() 
         one(Outcome::NoAlerts, None, None, None),
     ];
     let mut report = ItBenchReport { judged, ..ItBenchReport::default() };
-    report.add_up();
+    report.compute_totals();
     assert_eq!((report.top1, report.top3), (1.0 / 3.0, 2.0 / 3.0));
     assert_eq!((report.named, report.named_wrong, report.abstained), (3, 2, 1));
     assert_eq!((report.acts_proposed, report.acts_wrong), (2, 1));
 }
 
 #[test]
-fn a_wrong_file_is_named_with_its_key() {
-    let spoil = |file: &str, from: &str, to: &str| {
+fn errors_include_file_and_key() {
+    let corrupt = |file: &str, from: &str, to: &str| {
         let home = tempfile::tempdir().unwrap();
-        made(home.path());
+        write_dataset(home.path());
         let path = home.path().join(file);
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(text.contains(from));
@@ -137,17 +137,17 @@ fn a_wrong_file_is_named_with_its_key() {
         ("  groups:", "  members:", "spec.groups"),
         ("  groups:", "  groups: {", "line"),
     ] {
-        let said = spoil("groundtruth/a.yaml", from, to);
-        assert!(said.contains("groundtruth/a.yaml") && said.contains(key) && !said.contains('\n'), "{key}: {said}");
+        let message = corrupt("groundtruth/a.yaml", from, to);
+        assert!(message.contains("groundtruth/a.yaml") && message.contains(key) && !message.contains('\n'), "{key}: {message}");
     }
-    assert!(spoil("scenarios/a.json", "\"sre\"", "5").contains("scenarios/a.json: category"));
-    assert!(spoil("scenarios/a.json", "}", "").contains("scenarios/a.json, line 1"));
+    assert!(corrupt("scenarios/a.json", "\"sre\"", "5").contains("scenarios/a.json: category"));
+    assert!(corrupt("scenarios/a.json", "}", "").contains("scenarios/a.json, line 1"));
 }
 
 #[test]
-fn no_input_makes_it_panic_or_grow() {
+fn rejects_malformed_and_oversized_input() {
     let home = tempfile::tempdir().unwrap();
-    made(home.path());
+    write_dataset(home.path());
     let path = home.path().join("groundtruth/a.yaml");
     let refused = |bytes: &[u8]| {
         std::fs::write(&path, bytes).unwrap();
@@ -167,11 +167,11 @@ fn no_input_makes_it_panic_or_grow() {
 }
 
 #[test]
-fn a_set_without_truths_or_with_two_of_one_scenario_is_refused() {
+fn rejects_missing_or_duplicate_truth() {
     let home = tempfile::tempdir().unwrap();
-    made(home.path());
+    write_dataset(home.path());
     std::fs::write(home.path().join("groundtruth/a.yml"), NOT_READY).unwrap();
-    assert!(judged(home.path()).unwrap_err().to_string().contains("another truth"));
+    assert!(judged(home.path()).unwrap_err().to_string().contains("duplicate ground truth"));
     std::fs::remove_dir_all(home.path().join("groundtruth")).unwrap();
     let error = judged(home.path()).unwrap_err();
     assert!(matches!(error, ItBenchError::Dataset(DatasetError::Missing { .. })), "{error}");

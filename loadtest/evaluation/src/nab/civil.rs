@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timestamps_of_the_set() {
+    fn parses_timestamps() {
         assert_eq!(timestamp("1970-01-01 00:00:00"), Some(Timestamp(0)));
         assert_eq!(timestamp("2014-04-10 07:15:00.000000"), Some(Timestamp(1_397_114_100_000)));
         assert_eq!(timestamp("2000-02-29 23:59:59.25"), Some(Timestamp(951_868_799_250)));

@@ -99,16 +99,16 @@ fn bad_window(path: &Path, name: &str, (from, to): &(String, String)) -> Dataset
 fn rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> {
     let table = Table::read(path)?;
     let (Some(at), Some(value)) = (table.column("timestamp"), table.column("value")) else {
-        return Err(table.wrong(0, "no header with the columns `timestamp` and `value`"));
+        return Err(table.error_at(0, "no header with the columns `timestamp` and `value`"));
     };
     let row = |row: usize| {
         let cell = &table.rows[row][at];
-        let time = civil::timestamp(cell.trim()).ok_or_else(|| table.wrong(row, &format!("`{cell}` is no timestamp")))?;
+        let time = civil::timestamp(cell.trim()).ok_or_else(|| table.error_at(row, &format!("`{cell}` is not a timestamp")))?;
         Ok((time, table.number(row, value)?))
     };
     let rows: Vec<_> = (1..table.rows.len()).map(row).collect::<Result<_, _>>()?;
     if rows.iter().all(|(_, value)| value.is_nan()) {
-        return Err(table.wrong(0, "no value below the column `value`"));
+        return Err(table.error_at(0, "no value below the column `value`"));
     }
     Ok(rows)
 }
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn reports_invalid_input() {
         let window = r#"{"a/x.csv": [["2014-01-01 00:05:00", "2014-01-01 00:10:00"]]}"#;
         let broken = set(window, "timestamp,value\n2014-01-01 00:00:00,1\nyesterday,2\n").unwrap_err().to_string();
         assert!(broken.contains("line 3") && broken.contains("yesterday"), "{broken}");

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 /// Steepness of the scoring function.
 const STEEPNESS: f64 = 5.0;
 /// A false positive has the full cost if it is this many window widths behind the last window.
-const FAR: f64 = 3.0;
+const FULL_COST_DISTANCE: f64 = 3.0;
 
 /// The scaled sigmoid: 0.98661 at -1 (start of a window), 0 at 0 (end of the
 /// window), -1 far behind it.
-fn worth(position: f64) -> f64 {
-    if position >= FAR { -1.0 } else { 2.0 / (1.0 + (STEEPNESS * position).exp()) - 1.0 }
+fn weight(position: f64) -> f64 {
+    if position >= FULL_COST_DISTANCE { -1.0 } else { 2.0 / (1.0 + (STEEPNESS * position).exp()) - 1.0 }
 }
 
 /// A row that is scored.
@@ -22,7 +22,7 @@ struct ScoredRow {
     score: f64,
     /// The value of a detection in this row: 0 to 1 in a window, higher the
     /// earlier; -1 to 0 outside.
-    worth: f64,
+    weight: f64,
     /// Series and window that the row belongs to.
     window: Option<(usize, usize)>,
 }
@@ -78,8 +78,8 @@ impl ScoredCorpus {
     /// Computes the result for one threshold.
     #[must_use]
     pub fn tally(&self, threshold: f64, cost: CostProfile) -> Tally {
-        let mut count = Count::new(self.windows(), cost);
-        self.series.iter().flat_map(|(_, rows)| rows).filter(|row| row.score >= threshold).for_each(|row| count.call(row));
+        let mut count = ScoreAccumulator::new(self.windows(), cost);
+        self.series.iter().flat_map(|(_, rows)| rows).filter(|row| row.score >= threshold).for_each(|row| count.add_detection(row));
         count.tally()
     }
 
@@ -88,10 +88,10 @@ impl ScoredCorpus {
     pub fn optimum(&self, cost: CostProfile) -> Optimum {
         let mut rows: Vec<&ScoredRow> = self.series.iter().flat_map(|(_, rows)| rows).collect();
         rows.sort_by(|a, b| b.score.total_cmp(&a.score));
-        let mut count = Count::new(self.windows(), cost);
+        let mut count = ScoreAccumulator::new(self.windows(), cost);
         let mut best = Optimum { threshold: f64::INFINITY, tally: count.tally() };
         for called in rows.chunk_by(|a, b| a.score == b.score) {
-            called.iter().for_each(|row| count.call(row));
+            called.iter().for_each(|row| count.add_detection(row));
             if count.raw > best.tally.raw {
                 best = Optimum { threshold: called[0].score, tally: count.tally() };
             }
@@ -111,29 +111,29 @@ impl ScoredCorpus {
 }
 
 /// Adds up the value of the reported rows.
-struct Count {
+struct ScoreAccumulator {
     cost: CostProfile,
     windows: BTreeMap<(usize, usize), f64>,
     raw: f64,
     false_positive_rows: usize,
 }
 
-impl Count {
+impl ScoreAccumulator {
     fn new(windows: usize, cost: CostProfile) -> Self {
         Self { cost, windows: BTreeMap::new(), raw: -cost.miss * windows as f64, false_positive_rows: 0 }
     }
 
-    fn call(&mut self, row: &ScoredRow) {
+    fn add_detection(&mut self, row: &ScoredRow) {
         let Some(window) = row.window else {
             self.false_positive_rows += 1;
-            self.raw += self.cost.false_positive * row.worth;
+            self.raw += self.cost.false_positive * row.weight;
             return;
         };
         // In a window only the earliest detection counts, which is the one with the highest value.
-        let before = self.windows.insert(window, row.worth);
+        let before = self.windows.insert(window, row.weight);
         match before {
-            None => self.raw += self.cost.miss + row.worth,
-            Some(before) if before < row.worth => self.raw += row.worth - before,
+            None => self.raw += self.cost.miss + row.weight,
+            Some(before) if before < row.weight => self.raw += row.weight - before,
             Some(before) => {
                 self.windows.insert(window, before);
             }
@@ -154,15 +154,15 @@ fn rows(place: usize, series: &LabelledSeries, scores: &[f64]) -> Vec<ScoredRow>
         }
         let inside = series.windows.get(next).filter(|w| w.first <= i);
         let behind = next.checked_sub(1).map(|w| series.windows[w]);
-        let (worth, window) = match (inside, behind) {
-            (Some(w), _) => (worth(-((w.last - i + 1) as f64) / w.rows() as f64) / worth(-1.0), Some((place, next))),
+        let (weight, window) = match (inside, behind) {
+            (Some(w), _) => (weight(-((w.last - i + 1) as f64) / w.rows() as f64) / weight(-1.0), Some((place, next))),
             // The distance is measured in window widths from the window's last row. A window with a
             // single row has no width.
-            (None, Some(w)) if w.rows() > 1 => (worth((i - w.last) as f64 / (w.rows() - 1) as f64), None),
+            (None, Some(w)) if w.rows() > 1 => (weight((i - w.last) as f64 / (w.rows() - 1) as f64), None),
             (None, _) => (-1.0, None),
         };
         if i >= series.probation() {
-            scored.push(ScoredRow { score: scores.get(i).copied().unwrap_or(0.0), worth, window });
+            scored.push(ScoredRow { score: scores.get(i).copied().unwrap_or(0.0), weight, window });
         }
     }
     scored

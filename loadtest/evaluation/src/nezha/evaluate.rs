@@ -1,7 +1,7 @@
 //! Ranks the causes of every fault of a day and checks that none is named in normal windows.
 
 use super::read::{Day, day as read_day};
-use crate::root_cause::{NormalWindows, Placed, RootCauseReport, by_largest_z, position};
+use crate::root_cause::{NormalWindows, CaseResult, RootCauseReport, by_largest_z, position};
 use crate::{Dataset, DatasetError};
 use picket_diagnosis::root_cause::{Alert, MetricKind, Normality, Period, WindowShape, rank};
 
@@ -19,7 +19,7 @@ fn usable(day: &Day) -> Vec<bool> {
 }
 
 /// Returns the readings for the comparison with the largest z-score: eight metrics of pods.
-fn compared(period: &Period, services: &[String]) -> Period {
+fn baseline_metrics(period: &Period, services: &[String]) -> Period {
     let drop = ["PodServerLatencyP95(s)", "PodServerLatencyP99(s)"];
     let of_pods = |s: &&picket_diagnosis::root_cause::Series| {
         services.contains(&s.node) && s.kind != MetricKind::Network && !drop.contains(&s.metric.as_str()) && s.instance.starts_with(&s.node)
@@ -47,13 +47,13 @@ pub fn evaluate(set: &Dataset, day: &str, mut progress: impl FnMut(usize, usize)
     let alert = Alert { node: day.front.clone(), kind: None };
     let is_service = |node: &str| day.services.iter().any(|s| s == node);
     let mut placed = Vec::new();
-    let usual = compared(&day.period, &day.services);
+    let usual = baseline_metrics(&day.period, &day.services);
     for fault in &day.faults {
         let window = day.period.window(fault.row as i64 - SHAPE.before as i64, SHAPE.length());
         let ranking = rank(&normality.read(&window), &day.graph, &alert);
         let first = ranking.suspects.iter().find(|s| is_service(&s.node));
-        let shown = compared(&window, &day.services);
-        placed.push(Placed {
+        let shown = baseline_metrics(&window, &day.services);
+        placed.push(CaseResult {
             case: fault.what.clone(),
             part: day_name.to_owned(),
             truth: fault.service.clone(),

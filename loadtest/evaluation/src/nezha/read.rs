@@ -87,7 +87,7 @@ impl Grid {
 
 fn time(table: &Table, row: usize) -> Result<f64, DatasetError> {
     let cell = &table.rows[row][0];
-    seconds(cell).ok_or_else(|| table.wrong(row, &format!("`{cell}` is no time like `2022-08-22 03:51:19 +0000`")))
+    seconds(cell).ok_or_else(|| table.error_at(row, &format!("`{cell}` is not a time like `2022-08-22 03:51:19 +0000`")))
 }
 
 #[derive(Default)]
@@ -111,7 +111,7 @@ fn tables(set: &Dataset, day: &str) -> Result<Tables, DatasetError> {
             (_, "ServiceName") => found.front = Some(table),
             _ if name.contains("source") => found.at_source = Some(table),
             _ if name.contains("destination") => found.at_destination = Some(table),
-            _ => return Err(table.wrong(0, "neither a pod's metrics nor the users' view, calls or their latencies")),
+            _ => return Err(table.error_at(0, "unknown table; expected pod metrics, front-end metrics, calls or call latencies")),
         }
     }
     Ok(found)
@@ -138,7 +138,7 @@ fn faults(set: &Dataset, day: &str, grid: &Grid) -> Result<Vec<Fault>, DatasetEr
     for fault in hours.values().flatten() {
         let get = |key: &str| fault.get(key).and_then(|v| v.as_str()).ok_or_else(|| wrong(0, format!("a fault without `{key}`")));
         let (at, pod) = (get("inject_time")?, get("inject_pod")?);
-        let step = grid.step(seconds(at).ok_or_else(|| wrong(0, format!("`{at}` is no time")))?).ceil();
+        let step = grid.step(seconds(at).ok_or_else(|| wrong(0, format!("`{at}` is not a valid time")))?).ceil();
         if step < 0.0 || step as usize >= grid.rows {
             return Err(wrong(0, format!("the fault at {at} lies outside the metrics")));
         }
@@ -151,7 +151,7 @@ fn faults(set: &Dataset, day: &str, grid: &Grid) -> Result<Vec<Fault>, DatasetEr
 
 /// Returns each call's latency at its source minus that at its destination, which is the
 /// time spent in the network.
-fn on_the_way(source: &Table, destination: &Table, grid: &Grid, services: &[String]) -> Result<Vec<Series>, DatasetError> {
+fn network_latencies(source: &Table, destination: &Table, grid: &Grid, services: &[String]) -> Result<Vec<Series>, DatasetError> {
     let mut series = Vec::new();
     for (column, name) in source.rows[0].iter().enumerate().skip(2) {
         let known = |(caller, callee): (&str, &str)| [caller, callee].iter().all(|s| services.iter().any(|known| known == s));
@@ -174,7 +174,7 @@ fn on_the_way(source: &Table, destination: &Table, grid: &Grid, services: &[Stri
 pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
     let found = tables(set, day)?;
     let missing = |what: &str| DatasetError::Missing { path: set.folder().to_owned(), what: format!("{what} of {day}") };
-    let front_table = found.front.ok_or_else(|| missing("users' view (a table with ServiceName)"))?;
+    let front_table = found.front.ok_or_else(|| missing("front-end metrics (a table with ServiceName)"))?;
     let (mut begin, mut end) = (f64::INFINITY, f64::NEG_INFINITY);
     for table in found.pods.iter().chain([&front_table]).filter(|t| t.rows.len() > 1) {
         begin = begin.min(time(table, 1)?);
@@ -187,7 +187,7 @@ pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
     let grid = Grid { begin, rows: rows as usize + 1 };
     let (mut series, mut services) = (Vec::new(), Vec::new());
     for table in &found.pods {
-        let pod = table.rows.get(1).map(|row| row[2].clone()).ok_or_else(|| table.wrong(0, "no readings"))?;
+        let pod = table.rows.get(1).map(|row| row[2].clone()).ok_or_else(|| table.error_at(0, "no readings"))?;
         services.push(service(&pod));
         for (column, name) in table.rows[0].iter().enumerate() {
             if let Some(kind) = pod_kind(name.trim()) {
@@ -205,7 +205,7 @@ pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
             graph.add(&row[0], &row[1]);
         }
     }
-    let label = front_table.rows.get(1).map(|row| row[2].clone()).ok_or_else(|| front_table.wrong(0, "no readings"))?;
+    let label = front_table.rows.get(1).map(|row| row[2].clone()).ok_or_else(|| front_table.error_at(0, "no readings"))?;
     let front = services.iter().find(|s| s.eq_ignore_ascii_case(&label)).cloned().unwrap_or_else(|| label.clone());
     if !services.contains(&front) {
         let entries: Vec<_> = graph.entries().map(str::to_owned).collect();
@@ -218,7 +218,7 @@ pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
         }
     }
     if let (Some(source), Some(destination)) = (&found.at_source, &found.at_destination) {
-        series.extend(on_the_way(source, destination, &grid, &services)?);
+        series.extend(network_latencies(source, destination, &grid, &services)?);
     }
     let faults = faults(set, day, &grid)?;
     Ok(Day { graph, front, services, period: Period { series, usable: Vec::new() }, faults })

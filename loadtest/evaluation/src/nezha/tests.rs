@@ -24,7 +24,7 @@ fn pod(name: &str, busy: f64, slow: f64) -> String {
     text
 }
 
-fn made(home: &Path, calls: bool) {
+fn write_dataset(home: &Path, calls: bool) {
     let folder = home.join(DAY).join("metric");
     std::fs::create_dir_all(&folder).unwrap();
     for (name, busy, slow) in [("front-1a-x", 1.0, 1.5), ("cart-2b-y", 1.0, 1.0), ("big-store-3c-z", 9.0, 3.0)] {
@@ -48,10 +48,10 @@ fn made(home: &Path, calls: bool) {
 }
 
 #[test]
-fn the_busy_pod_is_found_with_and_without_known_calls() {
+fn finds_busy_pod_with_and_without_graph() {
     for calls in [true, false] {
         let home = tempfile::tempdir().unwrap();
-        made(home.path(), calls);
+        write_dataset(home.path(), calls);
         let report = evaluate(&Dataset::open(home.path()).unwrap(), DAY, |_, _| ()).unwrap();
         assert_eq!((report.top1, report.cases, report.top1_named), (1.0, 1, 1.0), "{report:?}");
         assert_eq!(report.placed[0].first.as_deref(), Some("big-store"));
@@ -60,10 +60,10 @@ fn the_busy_pod_is_found_with_and_without_known_calls() {
 }
 
 #[test]
-fn a_wrong_file_is_named_with_its_line() {
-    let spoil = |file: &str, from: &str, to: &str| {
+fn errors_include_line_number() {
+    let corrupt = |file: &str, from: &str, to: &str| {
         let home = tempfile::tempdir().unwrap();
-        made(home.path(), true);
+        write_dataset(home.path(), true);
         let path = home.path().join(file);
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(text.contains(from), "{text}");
@@ -74,19 +74,19 @@ fn a_wrong_file_is_named_with_its_line() {
         }
     };
     let (store, faults) = (format!("{DAY}/metric/big-store-3c-z_metric.csv"), format!("{DAY}-fault_list.json"));
-    assert_eq!(spoil(&store, ",5,big-store-3c-z,", ",5,big-store-3c-z,much"), 2);
-    assert_eq!(spoil(&store, " 00:03:19.5", " soon"), 5);
-    assert_eq!(spoil(&store, ",x\n", "\n"), 2);
-    assert_eq!(spoil(&store, "PodName", "Nothing"), 1);
-    assert_eq!(spoil(&faults, "inject_time\"", "time\""), 0);
-    assert_eq!(spoil(&faults, "03:19:30", "23:19:30"), 0, "a fault outside the metrics");
-    assert_eq!(spoil(&faults, "]}", "]"), 1);
+    assert_eq!(corrupt(&store, ",5,big-store-3c-z,", ",5,big-store-3c-z,much"), 2);
+    assert_eq!(corrupt(&store, " 00:03:19.5", " soon"), 5);
+    assert_eq!(corrupt(&store, ",x\n", "\n"), 2);
+    assert_eq!(corrupt(&store, "PodName", "Nothing"), 1);
+    assert_eq!(corrupt(&faults, "inject_time\"", "time\""), 0);
+    assert_eq!(corrupt(&faults, "03:19:30", "23:19:30"), 0, "a fault outside the metrics");
+    assert_eq!(corrupt(&faults, "]}", "]"), 1);
 }
 
 #[test]
-fn a_day_that_is_not_there_is_missed() {
+fn reports_missing_day() {
     let home = tempfile::tempdir().unwrap();
-    made(home.path(), true);
+    write_dataset(home.path(), true);
     let set = Dataset::open(home.path()).unwrap();
     assert!(matches!(evaluate(&set, "1999-01-01", |_, _| ()), Err(DatasetError::Missing { .. })));
     let list = home.path().join(format!("{DAY}-fault_list.json"));

@@ -1,13 +1,13 @@
 //! Ranks the causes of every incident and checks that none is named in normal windows.
 
 use super::read::{Incident, Metrics, Scenario, scenarios};
-use crate::root_cause::{NormalWindows, Placed, RootCauseReport, by_largest_z, position};
+use crate::root_cause::{NormalWindows, CaseResult, RootCauseReport, by_largest_z, position};
 use crate::{Dataset, DatasetError};
 use picket_diagnosis::root_cause::{Alert, MetricKind, Normality, Period, Series, WindowShape, rank};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The metric that raised the alarm: node, metric and statistic.
-type Complaint = (String, String, String);
+type AlarmMetric = (String, String, String);
 
 fn kind(metric: &str) -> MetricKind {
     match metric {
@@ -40,11 +40,11 @@ fn shape(incident: &Incident) -> WindowShape {
     WindowShape { before, during: rows.saturating_sub(before).max(1) }
 }
 
-fn place(scenario: &Scenario, incident: &Incident, learned: &mut BTreeMap<(WindowShape, Complaint), Normality>) -> Placed {
+fn rank_incident(scenario: &Scenario, incident: &Incident, learned: &mut BTreeMap<(WindowShape, AlarmMetric), Normality>) -> CaseResult {
     let shape = shape(incident);
-    let complaint = (incident.node.clone(), incident.metric.clone(), incident.statistic.clone());
+    let alarm = (incident.node.clone(), incident.metric.clone(), incident.statistic.clone());
     let normal = period(&scenario.normal, &incident.metric, &incident.statistic);
-    let normality = learned.entry((shape, complaint)).or_insert_with(|| Normality::learn(&normal, shape));
+    let normality = learned.entry((shape, alarm)).or_insert_with(|| Normality::learn(&normal, shape));
     let window = period(&incident.metrics, &incident.metric, &incident.statistic);
     let alert = Alert { node: incident.node.clone(), kind: Some(kind(&incident.metric)) };
     let ranking = rank(&normality.read(&window), &scenario.graph, &alert);
@@ -55,7 +55,7 @@ fn place(scenario: &Scenario, incident: &Incident, learned: &mut BTreeMap<(Windo
     let mut shown = window.clone();
     shown.series.retain(|s| known.contains(&(s.node.clone(), s.metric.clone())));
     let usual = Period { series: usual, usable: Vec::new() };
-    Placed {
+    CaseResult {
         case: incident.name.clone(),
         part: incident.part.clone(),
         truth: incident.root_cause.clone(),
@@ -67,17 +67,17 @@ fn place(scenario: &Scenario, incident: &Incident, learned: &mut BTreeMap<(Windo
     }
 }
 
-/// Evaluates every window of the normal period for every complaint of the incidents. The windows
+/// Evaluates every window of the normal period for every alarm metric of the incidents. The windows
 /// have the shape that most incidents have. What is normal is learned from the other half of the
 /// period, so that no window is compared with itself.
 fn normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
     let mut shapes: BTreeMap<WindowShape, usize> = BTreeMap::new();
     scenario.incidents.iter().for_each(|i| *shapes.entry(shape(i)).or_default() += 1);
     let Some((shape, _)) = shapes.into_iter().max_by_key(|(_, count)| *count) else { return };
-    let complaints: BTreeSet<Complaint> =
+    let alarms: BTreeSet<AlarmMetric> =
         scenario.incidents.iter().map(|i| (i.node.clone(), i.metric.clone(), i.statistic.clone())).collect();
     let rows = scenario.normal.times.len();
-    for (node, metric, statistic) in complaints {
+    for (node, metric, statistic) in alarms {
         let whole = period(&scenario.normal, &metric, &statistic);
         let alert = Alert { node, kind: Some(kind(&metric)) };
         for half in [0..rows / 2, rows / 2..rows] {
@@ -95,10 +95,10 @@ fn normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
 /// Ranks every incident of the data set and evaluates its normal windows. `progress` gets the
 /// number of finished steps and their total.
 ///
-/// The window of an incident is its whole file. The steps before the complaint show the level just
+/// The window of an incident is its whole file. The steps before the alarm show the level just
 /// before, and the rest is the incident. The scenario's whole normal period defines what is normal.
 /// Specificity is the share of normal windows in which no cause is named. A window begins at every
-/// step of the normal period; each is evaluated for every complaint (node, metric, statistic) of
+/// step of the normal period; each is evaluated for every alarm metric (node, metric, statistic) of
 /// the scenario's incidents, and compared with the other half of the period.
 ///
 /// # Errors
@@ -110,7 +110,7 @@ pub fn evaluate(set: &Dataset, mut progress: impl FnMut(usize, usize)) -> Result
     for scenario in &scenarios {
         let mut learned = BTreeMap::new();
         for incident in &scenario.incidents {
-            placed.push(place(scenario, incident, &mut learned));
+            placed.push(rank_incident(scenario, incident, &mut learned));
             done += 1;
             progress(done, total);
         }

@@ -20,7 +20,7 @@ pub(super) struct Metrics {
     pub columns: BTreeMap<Column, Vec<f64>>,
 }
 
-/// An incident: the complaint and its root cause.
+/// An incident with its alarm and root cause.
 pub(super) struct Incident {
     pub name: String,
     /// Parent folder of the incident, relative to the data set.
@@ -28,7 +28,7 @@ pub(super) struct Incident {
     pub node: String,
     pub metric: String,
     pub statistic: String,
-    /// Time of the complaint, in Unix seconds.
+    /// Time of the alarm, in Unix seconds.
     pub at: f64,
     pub root_cause: String,
     pub metrics: Metrics,
@@ -46,10 +46,10 @@ pub(super) struct Scenario {
 fn graph(table: &Table) -> Result<CallGraph, DatasetError> {
     let mut graph = CallGraph::default();
     let name = |row: usize, column: usize| table.rows[row][column].trim();
-    // A node that is written in two ways would be two nodes.
+    // Reject inconsistent spellings, which would split a node in two.
     let callers: BTreeSet<&str> = (1..table.rows.len()).map(|row| name(row, 0)).collect();
     if let Some(column) = (1..table.rows[0].len()).find(|column| !callers.is_empty() && !callers.contains(name(0, *column))) {
-        return Err(table.wrong(0, &format!("column {} is of `{}`, which has no row", column + 1, name(0, column))));
+        return Err(table.error_at(0, &format!("column {} refers to `{}`, which has no row", column + 1, name(0, column))));
     }
     for row in 1..table.rows.len() {
         for column in 1..table.rows[row].len() {
@@ -58,12 +58,12 @@ fn graph(table: &Table) -> Result<CallGraph, DatasetError> {
             }
         }
     }
-    if graph.is_empty() { Err(table.wrong(0, "a graph in which nobody calls anybody")) } else { Ok(graph) }
+    if graph.is_empty() { Err(table.error_at(0, "the graph has no edges")) } else { Ok(graph) }
 }
 
 fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
     if table.rows.len() < 4 {
-        return Err(table.wrong(table.rows.len().saturating_sub(1), "three header rows and readings are expected"));
+        return Err(table.error_at(table.rows.len().saturating_sub(1), "three header rows and readings are expected"));
     }
     // The time column may have its name in a row of its own.
     let is_time = |row: usize| table.rows[row][0].trim().parse::<f64>().is_ok();
@@ -72,12 +72,12 @@ fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
     for row in first..table.rows.len() {
         let time = table.number(row, 0)?;
         if time.is_nan() || times.last().is_some_and(|last| *last >= time) {
-            return Err(table.wrong(row, "its time is missing, or not after the one before"));
+            return Err(table.error_at(row, "the time is missing or not later than in the previous row"));
         }
         times.push(time);
     }
     if times.is_empty() {
-        return Err(table.wrong(table.rows.len() - 1, "no readings"));
+        return Err(table.error_at(table.rows.len() - 1, "no readings"));
     }
     let mut columns = BTreeMap::new();
     for column in 1..table.rows[0].len() {
@@ -106,7 +106,7 @@ fn target(path: &Path) -> Result<Target, DatasetError> {
 
 /// Returns the metrics that belong to a target: the only ones in its folder, or those
 /// with the same file name.
-fn beside<'a>(target: &Path, tables: &'a BTreeMap<PathBuf, Table>) -> Option<&'a Table> {
+fn metrics_for_target<'a>(target: &Path, tables: &'a BTreeMap<PathBuf, Table>) -> Option<&'a Table> {
     let near: Vec<_> = tables.values().filter(|t| t.path.parent() == target.parent()).collect();
     match near.as_slice() {
         [only] => Some(*only),
@@ -124,7 +124,7 @@ pub(super) fn scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetError> {
                 match table.rows[0][0].trim().to_ascii_lowercase().as_str() {
                     "" => graphs.insert(path, table),
                     "microservice" => tables.insert(path, table),
-                    other => return Err(table.wrong(0, &format!("begins with `{other}`: neither a graph nor metrics"))),
+                    other => return Err(table.error_at(0, &format!("begins with `{other}`: neither a graph nor metrics"))),
                 };
             }
             Some("json") => targets.push(path),
@@ -139,17 +139,17 @@ pub(super) fn scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetError> {
         let home = folder(path);
         let mut incidents = Vec::new();
         for path in targets.iter().filter(|t| t.starts_with(&home)) {
-            let found = beside(path, &tables).ok_or_else(|| missing(&format!("metrics beside {}", path.display())))?;
+            let found = metrics_for_target(path, &tables).ok_or_else(|| missing(&format!("metrics beside {}", path.display())))?;
             let Target(node, metric, statistic, at, root_cause) = target(path)?;
             let place = folder(path);
             let (part, name) = (relative(&folder(&place)), relative(&place));
             let metrics = metrics(found)?;
-            let complained = (node, metric, statistic);
-            if !metrics.columns.contains_key(&complained) {
-                let (node, metric, statistic) = complained;
-                return Err(found.wrong(0, &format!("no column of `{node}`, `{metric}`, `{statistic}`, which {} names", path.display())));
+            let alarm = (node, metric, statistic);
+            if !metrics.columns.contains_key(&alarm) {
+                let (node, metric, statistic) = alarm;
+                return Err(found.error_at(0, &format!("no column of `{node}`, `{metric}`, `{statistic}`, which {} names", path.display())));
             }
-            let (node, metric, statistic) = complained;
+            let (node, metric, statistic) = alarm;
             incidents.push(Incident { name, part, node, metric, statistic, at, root_cause, metrics });
         }
         let has_target = |t: &Table| targets.iter().any(|target| target.parent() == t.path.parent());

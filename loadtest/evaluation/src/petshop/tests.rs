@@ -34,7 +34,7 @@ fn metrics(rows: usize, begin: usize, slow: [f64; 3]) -> String {
     text
 }
 
-fn made(home: &Path) {
+fn write_dataset(home: &Path) {
     let incident = home.join("shop/kept/one");
     std::fs::create_dir_all(&incident).unwrap();
     std::fs::create_dir_all(home.join("shop/usual")).unwrap();
@@ -47,14 +47,14 @@ fn made(home: &Path) {
 }
 
 #[test]
-fn the_slow_callee_is_found_and_normal_windows_stay_quiet() {
+fn finds_slow_callee_with_few_false_alarms() {
     let home = tempfile::tempdir().unwrap();
-    made(home.path());
-    let mut told = Vec::new();
-    let report = evaluate(&Dataset::open(home.path()).unwrap(), |done, total| told.push((done, total))).unwrap();
+    write_dataset(home.path());
+    let mut progress = Vec::new();
+    let report = evaluate(&Dataset::open(home.path()).unwrap(), |done, total| progress.push((done, total))).unwrap();
     assert_eq!((report.top1, report.top3, report.top5, report.cases), (1.0, 1.0, 1.0, 1), "{report:?}");
     assert!(report.specificity > 0.9 && report.normal_windows == 2 * (100 - 4), "{report:?}");
-    assert_eq!(told, [(1, 2), (2, 2)]);
+    assert_eq!(progress, [(1, 2), (2, 2)]);
     let json = serde_json::to_value(&report).unwrap();
     for key in ["top1", "top3", "top5", "cases", "specificity"] {
         assert!(json[key].is_number(), "{key}: {json}");
@@ -62,10 +62,10 @@ fn the_slow_callee_is_found_and_normal_windows_stay_quiet() {
 }
 
 #[test]
-fn a_wrong_file_is_named_with_its_line() {
-    let spoil = |file: &str, from: &str, to: &str| {
+fn errors_include_file_and_line() {
+    let corrupt = |file: &str, from: &str, to: &str| {
         let home = tempfile::tempdir().unwrap();
-        made(home.path());
+        write_dataset(home.path());
         let path = home.path().join(file);
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(text.contains(from));
@@ -76,20 +76,20 @@ fn a_wrong_file_is_named_with_its_line() {
         DatasetError::Malformed { path, line, .. } => (path.file_name().unwrap().to_string_lossy().into_owned(), line),
         other => panic!("{other}"),
     };
-    assert_eq!(at(spoil("shop/usual/metrics.csv", "\n1000000.0,", "\n1000000.0,slow")), ("metrics.csv".to_owned(), 5));
-    assert_eq!(at(spoil("shop/usual/metrics.csv", "\n1000300.0,", "\n999.0,")), ("metrics.csv".to_owned(), 6));
-    assert_eq!(at(spoil("shop/usual/metrics.csv", "microservice,", "microservice,,")), ("metrics.csv".to_owned(), 2));
-    assert_eq!(at(spoil("shop/graph.csv", "cart,0.0", "cart,yes")), ("graph.csv".to_owned(), 3));
-    assert_eq!(at(spoil("shop/kept/one/target.json", "\"target\"", "\"goal\"")), ("target.json".to_owned(), 0));
-    assert_eq!(at(spoil("shop/kept/one/target.json", "}}", "}")), ("target.json".to_owned(), 2));
-    assert_eq!(at(spoil("shop/kept/one/metrics.csv", "microservice", "service")), ("metrics.csv".to_owned(), 1));
+    assert_eq!(at(corrupt("shop/usual/metrics.csv", "\n1000000.0,", "\n1000000.0,slow")), ("metrics.csv".to_owned(), 5));
+    assert_eq!(at(corrupt("shop/usual/metrics.csv", "\n1000300.0,", "\n999.0,")), ("metrics.csv".to_owned(), 6));
+    assert_eq!(at(corrupt("shop/usual/metrics.csv", "microservice,", "microservice,,")), ("metrics.csv".to_owned(), 2));
+    assert_eq!(at(corrupt("shop/graph.csv", "cart,0.0", "cart,yes")), ("graph.csv".to_owned(), 3));
+    assert_eq!(at(corrupt("shop/kept/one/target.json", "\"target\"", "\"goal\"")), ("target.json".to_owned(), 0));
+    assert_eq!(at(corrupt("shop/kept/one/target.json", "}}", "}")), ("target.json".to_owned(), 2));
+    assert_eq!(at(corrupt("shop/kept/one/metrics.csv", "microservice", "service")), ("metrics.csv".to_owned(), 1));
 }
 
 #[test]
-fn a_set_without_its_parts_says_what_is_missing() {
+fn reports_missing_files() {
     for gone in ["shop/graph.csv", "shop/usual/metrics.csv", "shop/kept/one/target.json", "shop/kept/one/metrics.csv"] {
         let home = tempfile::tempdir().unwrap();
-        made(home.path());
+        write_dataset(home.path());
         std::fs::remove_file(home.path().join(gone)).unwrap();
         let error = evaluate(&Dataset::open(home.path()).unwrap(), |_, _| ()).unwrap_err();
         assert!(matches!(error, DatasetError::Missing { .. }), "{gone}: {error}");
@@ -97,12 +97,12 @@ fn a_set_without_its_parts_says_what_is_missing() {
 }
 
 #[test]
-fn a_node_that_is_written_in_two_ways_is_named() {
+fn rejects_inconsistent_node_spelling() {
     let home = tempfile::tempdir().unwrap();
-    made(home.path());
+    write_dataset(home.path());
     let graph = home.path().join("shop/graph.csv");
     let text = std::fs::read_to_string(&graph).unwrap();
     std::fs::write(&graph, text.replacen("cart", "Cart", 1)).unwrap();
     let error = evaluate(&Dataset::open(home.path()).unwrap(), |_, _| {}).err().unwrap().to_string();
-    assert!(error.contains("graph.csv, line 1: column 3 is of `Cart`"), "{error}");
+    assert!(error.contains("graph.csv, line 1: column 3 refers to `Cart`"), "{error}");
 }

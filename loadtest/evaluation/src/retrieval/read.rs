@@ -59,7 +59,7 @@ pub fn questions(path: &Path, hard: bool) -> Result<Vec<Question>, DatasetError>
     let lines: Vec<(usize, QueryLine)> = lines(path, "query")?;
     let question = |(number, line): (usize, QueryLine)| {
         let malformed = |why: &str| DatasetError::Malformed { path: path.to_owned(), line: number, why: why.to_owned() };
-        let query = if hard { line.query_no_name.ok_or_else(|| malformed("there is no `query_no_name` to ask"))? } else { line.query };
+        let query = if hard { line.query_no_name.ok_or_else(|| malformed("missing `query_no_name`"))? } else { line.query };
         if line.rel.is_empty() {
             return Err(malformed("`rel` names no document"));
         }
@@ -72,7 +72,7 @@ pub fn questions(path: &Path, hard: bool) -> Result<Vec<Question>, DatasetError>
 /// everywhere in the text, in upper or lower case. The name is the title, and also what
 /// follows the last `:` of the id.
 #[must_use]
-pub fn harder(document: &Document) -> Document {
+pub fn strip_alert_name(document: &Document) -> Document {
     let by_id = document.id.0.rsplit(':').next().unwrap_or_default();
     let mut text = document.text.clone();
     for name in [document.title.as_str(), by_id] {
@@ -103,7 +103,7 @@ pub(crate) fn lines<T: DeserializeOwned>(path: &Path, what: &str) -> Result<Vec<
         let malformed = |error: serde_json::Error| DatasetError::Malformed {
             path: path.to_owned(),
             line: index + 1,
-            why: format!("this is no {what}: {error}"),
+            why: format!("invalid {what}: {error}"),
         };
         Ok((index + 1, serde_json::from_str(line).map_err(malformed)?))
     };

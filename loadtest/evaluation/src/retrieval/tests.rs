@@ -1,6 +1,6 @@
 //! Tests with a small handwritten data set.
 
-use super::{documents, evaluate, harder, questions};
+use super::{documents, evaluate, strip_alert_name, questions};
 use crate::DatasetError;
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder;
@@ -22,19 +22,19 @@ const QUERIES: &str = r#"{"query": "Disk Nearly Full. The volume is running out 
 {"query": "consumers", "query_no_name": "x", "rel": ["c:Gone"]}
 "#;
 
-fn written(home: &Path, name: &str, text: &str) -> PathBuf {
+fn write_file(home: &Path, name: &str, text: &str) -> PathBuf {
     let path = home.join(name);
     std::fs::write(&path, text).unwrap();
     path
 }
 
 #[test]
-fn places_are_counted_and_the_time_is_the_clock_s() {
+fn reports_ranks_and_latency() {
     let home = tempfile::tempdir().unwrap();
-    let shelf = documents(&written(home.path(), "d", DOCUMENTS)).unwrap();
-    let asked = questions(&written(home.path(), "q", QUERIES), false).unwrap();
+    let runbooks = documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
+    let asked = questions(&write_file(home.path(), "q", QUERIES), false).unwrap();
     for embedder in [None, Some(Arc::new(HashEmbedder) as Arc<dyn Embedder>)] {
-        let retriever = Retriever::new(shelf.clone(), embedder).unwrap();
+        let retriever = Retriever::new(runbooks.clone(), embedder).unwrap();
         let (now, steps) = (Cell::new(0.0), Cell::new(0));
         let clock_ms = || now.replace(now.get() + 2.5);
         let report = evaluate(&retriever, &asked, clock_ms, |_, total| steps.set(steps.get() + total)).unwrap();
@@ -48,23 +48,23 @@ fn places_are_counted_and_the_time_is_the_clock_s() {
 }
 
 #[test]
-fn the_hard_set_names_no_alert() {
+fn hard_variant_removes_alert_names() {
     let home = tempfile::tempdir().unwrap();
-    let shelf = documents(&written(home.path(), "d", DOCUMENTS)).unwrap();
-    let disk = harder(&shelf[0]);
+    let runbooks = documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
+    let disk = strip_alert_name(&runbooks[0]);
     assert_eq!((disk.title.as_str(), &disk.id), ("", &DocumentId::from("a:DiskNearlyFull")));
     assert_eq!(disk.text, "# \n\n## Meaning\n\nA volume has little space left; `` fires.");
-    let asked = questions(&written(home.path(), "q", QUERIES), true).unwrap();
+    let asked = questions(&write_file(home.path(), "q", QUERIES), true).unwrap();
     assert_eq!(asked[0].query, "The volume is running out of space");
     // The same alert with a title in words.
-    let titled = picket_core::knowledge::Document { title: "Disk — nearly full".into(), ..shelf[0].clone() };
-    assert_eq!(harder(&titled).text, disk.text);
+    let titled = picket_core::knowledge::Document { title: "Disk — nearly full".into(), ..runbooks[0].clone() };
+    assert_eq!(strip_alert_name(&titled).text, disk.text);
 }
 
 #[test]
-fn a_packed_file_is_read_by_its_first_bytes() {
+fn detects_compression_by_magic_bytes() {
     let home = tempfile::tempdir().unwrap();
-    let plain = written(home.path(), "plain.xz", DOCUMENTS);
+    let plain = write_file(home.path(), "plain.xz", DOCUMENTS);
     for tool in ["xz", "gzip"] {
         let packed = home.path().join(format!("set-{tool}"));
         let made = Command::new(tool).args(["-c"]).stdin(std::fs::File::open(&plain).unwrap()).output().unwrap();
@@ -77,13 +77,13 @@ fn a_packed_file_is_read_by_its_first_bytes() {
 }
 
 #[test]
-fn what_is_wrong_is_said_with_its_line() {
+fn errors_include_line_number() {
     let home = tempfile::tempdir().unwrap();
-    let error = |text: &str| questions(&written(home.path(), "q", text), true).unwrap_err().to_string();
-    assert!(error("{\"query\": 1}").contains("line 1: this is no query"));
-    assert!(error("\n{\"query\": \"a\", \"rel\": [\"x\"]}").contains("line 2: there is no `query_no_name`"));
+    let error = |text: &str| questions(&write_file(home.path(), "q", text), true).unwrap_err().to_string();
+    assert!(error("{\"query\": 1}").contains("line 1: invalid query"));
+    assert!(error("\n{\"query\": \"a\", \"rel\": [\"x\"]}").contains("line 2: missing `query_no_name`"));
     assert!(error("{\"query\": \"a\", \"query_no_name\": \"b\", \"rel\": []}").contains("`rel` names no document"));
-    assert!(error(" \n").contains("holds no query"));
+    assert!(error(" \n").contains("contains no query"));
     assert!(matches!(documents(&home.path().join("absent")), Err(DatasetError::Io { .. })));
     std::fs::write(home.path().join("q"), b"a\xff").unwrap();
     assert!(matches!(documents(&home.path().join("q")), Err(DatasetError::Malformed { line: 0, .. })));

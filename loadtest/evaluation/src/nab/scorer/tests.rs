@@ -23,7 +23,7 @@ fn close(a: f64, b: f64) {
 }
 
 #[test]
-fn nothing_is_0_and_everything_at_once_is_100() {
+fn scores_range_from_0_to_100() {
     for cost in [CostProfile::STANDARD, CostProfile::LOW_FP, CostProfile::LOW_FN] {
         let none = scored(100, &[(40, 49), (80, 89)], &[]).tally(0.5, cost);
         close(cost.normalised(none.raw, 2), 0.0);
@@ -34,7 +34,7 @@ fn nothing_is_0_and_everything_at_once_is_100() {
 }
 
 #[test]
-fn the_earliest_call_in_a_window_counts_whatever_its_score() {
+fn earliest_detection_in_window_counts() {
     // Row 45 of 40..=49 is at -(49 - 45 + 1) / 10 = -0.5, which is worth (2 / (1 + e^-2.5) - 1) /
     // 0.98661 = 0.85981; row 49 is at -0.1, worth 0.24824.
     close(scored(100, &[(40, 49)], &[(45, 1.0)]).tally(0.5, CostProfile::STANDARD).raw, 0.859_81);
@@ -43,12 +43,12 @@ fn the_earliest_call_in_a_window_counts_whatever_its_score() {
 }
 
 #[test]
-fn false_calls_cost_more_the_further_behind_a_window_they_are() {
+fn false_positive_cost_grows_with_distance() {
     // Before the first window: full cost. Row 52: (52 - 49) / 9 widths behind, 2 / (1 + e^(5/3)) -
     // 1 = -0.68226. Row 90: more than 3 widths behind.
-    for (row, worth) in [(30, -1.0), (52, -0.682_26), (90, -1.0)] {
+    for (row, weight) in [(30, -1.0), (52, -0.682_26), (90, -1.0)] {
         let tally = scored(100, &[(40, 49)], &[(row, 1.0)]).tally(0.5, CostProfile::STANDARD);
-        close(tally.raw, -1.0 + 0.11 * worth);
+        close(tally.raw, -1.0 + 0.11 * weight);
         assert_eq!(tally.false_positive_rows, 1);
     }
     close(scored(100, &[(40, 49)], &[(30, 1.0)]).tally(0.5, CostProfile::LOW_FN).raw, -2.0 - 0.11);
@@ -56,14 +56,14 @@ fn false_calls_cost_more_the_further_behind_a_window_they_are() {
 }
 
 #[test]
-fn the_first_rows_are_not_scored() {
+fn skips_probation_rows() {
     let tally = scored(100, &[(40, 49)], &[(14, 1.0), (15, 1.0)]).tally(0.5, CostProfile::STANDARD);
     assert_eq!(tally.false_positive_rows, 1, "15 of 100 rows are on probation");
     assert_eq!(series(20_000, &[]).probation(), 750);
 }
 
 #[test]
-fn the_optimum_is_the_best_of_all_thresholds() {
+fn finds_best_threshold() {
     let corpus = scored(200, &[(100, 119)], &[(30, 0.9), (100, 0.8), (50, 0.7), (60, 0.7)]);
     let best = corpus.optimum(CostProfile::STANDARD);
     assert!(best.threshold == 0.8);
@@ -76,7 +76,7 @@ fn the_optimum_is_the_best_of_all_thresholds() {
 }
 
 #[test]
-fn halves_lend_each_other_their_thresholds() {
+fn split_half_swaps_thresholds() {
     let one = |score| {
         let mut scores = vec![0.0; 200];
         scores[100] = score;
