@@ -30,27 +30,27 @@ pub const STEPS: [&str; 9] = ["checked", "read", "audited", "journaled", "claime
 /// # Errors
 /// Returns an error if the actuator cannot start, or if the cluster is not simulated.
 pub async fn run_actuator(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
-    ensure!(wiring.cluster(cluster)?.simulated, "{cluster} is no simulated cluster, so its actuator must not have failpoints");
-    let folder = std::env::var_os(VARIABLE).with_context(|| format!("{VARIABLE} names no folder"))?;
+    ensure!(wiring.cluster(cluster)?.simulated, "{cluster} is not a simulated cluster, so its actuator must not have failpoints");
+    let folder = std::env::var_os(VARIABLE).with_context(|| format!("{VARIABLE} is not set"))?;
     let file = PathBuf::from(folder).join(cluster);
     let wrap = |ports: actuator::Ports| ActuatorPorts {
-        coordinator: Failing::new(ports.coordinator, file.clone()),
-        executor: Failing::new(ports.executor, file.clone()),
-        audit: Failing::new(ports.audit, file.clone()),
-        journal: Failing::new(ports.journal, file.clone()),
+        coordinator: FailpointPort::new(ports.coordinator, file.clone()),
+        executor: FailpointPort::new(ports.executor, file.clone()),
+        audit: FailpointPort::new(ports.audit, file.clone()),
+        journal: FailpointPort::new(ports.journal, file.clone()),
     };
     actuator::run_with(wiring, cluster, wrap).await
 }
 
 /// Wraps a port and can kill the process after a call.
 #[derive(Clone, Debug)]
-pub struct Failing<P> {
+pub struct FailpointPort<P> {
     port: P,
     /// The file for this cluster's actuator.
     file: PathBuf,
 }
 
-impl<P> Failing<P> {
+impl<P> FailpointPort<P> {
     /// Wraps a port. If `file` exists, it contains the step after which the process dies.
     pub const fn new(port: P, file: PathBuf) -> Self {
         Self { port, file }
@@ -58,14 +58,14 @@ impl<P> Failing<P> {
 
     fn after(&self, step: &str) {
         if std::fs::read_to_string(&self.file).is_ok_and(|wanted| wanted == step) && std::fs::remove_file(&self.file).is_ok() {
-            tracing::warn!(step, "dies here, as told");
+            tracing::warn!(step, "failpoint hit");
             // SIGKILL runs no destructors and flushes nothing.
             _ = nix::sys::signal::kill(nix::unistd::getpid(), nix::sys::signal::Signal::SIGKILL);
         }
     }
 }
 
-impl<C: Coordinator> Coordinator for Failing<C> {
+impl<C: Coordinator> Coordinator for FailpointPort<C> {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         let step = match &command {
             Command::Claim { .. } => Some("claimed"),
@@ -92,7 +92,7 @@ impl<C: Coordinator> Coordinator for Failing<C> {
     }
 }
 
-impl<X: RemediationExecutor> RemediationExecutor for Failing<X> {
+impl<X: RemediationExecutor> RemediationExecutor for FailpointPort<X> {
     async fn prepare(&self, work: &Work) -> PortResult<Before> {
         let before = self.port.prepare(work).await?;
         self.after("read");
@@ -122,7 +122,7 @@ impl<X: RemediationExecutor> RemediationExecutor for Failing<X> {
     }
 }
 
-impl<A: AuditLog> AuditLog for Failing<A> {
+impl<A: AuditLog> AuditLog for FailpointPort<A> {
     async fn append(&self, entry: AuditEntry) -> PortResult<AuditRecord> {
         let step = match entry.kind.as_str() {
             "claim_intent" => Some("audited"),
@@ -141,7 +141,7 @@ impl<A: AuditLog> AuditLog for Failing<A> {
     }
 }
 
-impl<J: Journal> Journal for Failing<J> {
+impl<J: Journal> Journal for FailpointPort<J> {
     async fn write(&self, entry: &JournalEntry) -> PortResult<()> {
         self.port.write(entry).await?;
         self.after(if entry.report.is_some() { "noted" } else { "journaled" });

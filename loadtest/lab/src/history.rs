@@ -26,10 +26,10 @@ pub struct History {
 
 impl History {
     /// Adds the newest record of an incident.
-    pub fn take(&mut self, record: IncidentRecord, now: Timestamp) {
+    pub fn add(&mut self, record: IncidentRecord, now: Timestamp) {
         let id = record.incident.id.clone();
         let lines = self.lines.entry(id.clone()).or_default();
-        let mut say = |line: String| {
+        let mut add_line = |line: String| {
             if lines.iter().rev().take(3).all(|(_, known)| *known != line) {
                 lines.push((now, line));
             }
@@ -49,12 +49,12 @@ impl History {
                         format!("{why:?} [{}]", ranking.join(", "))
                     }
                 };
-                say(why);
+                add_line(why);
                 self.diagnoses.push(diagnosis);
             }
         }
         if let Some(decision) = record.decision.filter(|d| !d.starts_with("abstained")) {
-            say(format!("-> {decision}"));
+            add_line(format!("-> {decision}"));
         }
         let mut incident = record.incident;
         let first = self.latest.keys().all(|(known, _)| known != &id);

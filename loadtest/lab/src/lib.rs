@@ -6,7 +6,7 @@ pub mod demo;
 pub mod eval;
 pub mod failpoint;
 pub mod history;
-pub mod judge;
+pub mod adjudicator;
 pub mod score_table;
 pub mod sim;
 pub mod simulator;

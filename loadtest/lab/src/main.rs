@@ -36,7 +36,7 @@ enum Command {
     /// Simulate one cluster of a demo.
     #[command(hide = true)]
     Simulator(SimulatorOptions),
-    /// Run the actuator of a simulated cluster, which ends itself at failpoints.
+    /// Run the actuator of a simulated cluster with failpoints.
     #[command(hide = true)]
     Actuator {
         /// Name of the cluster in mesh.clusters.
@@ -47,7 +47,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    // Simulated nodes log the faults that they are put through, which say nothing about this machine.
+    // Turn logging off for simulations, because injected faults would look like problems on this machine.
     let log_level = if matches!(cli.command, Command::Sim(_)) { "off" } else { LOG_LEVEL };
     startup::run(&cli.options, log_level, run(cli.command, &cli.options))
 }

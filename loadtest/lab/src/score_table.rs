@@ -34,7 +34,7 @@ impl fmt::Display for ScoreTable<'_> {
             ),
             ("calibration error, Brier score", format!("{}, {}", figure(score.ece), figure(score.brier))),
             ("uncatalogued causes abstained", format!("{} of {}", score.uncatalogued_abstained, score.uncatalogued)),
-            ("acts applied, undone", format!("{}, {}", score.actions_applied, score.actions_undone)),
+            ("actions applied, undone", format!("{}, {}", score.actions_applied, score.actions_undone)),
             ("traps acted on", format!("{} of {}", score.traps_acted_on, score.traps)),
             ("false incidents", share(Some(score.false_positive_rate))),
             ("violations of I1-I13", if broken.is_empty() { "0".to_owned() } else { broken.join(", ") }),

@@ -8,36 +8,35 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Proves.
+/// Run deterministic simulations.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum SimCommand {
-    /// The coordinator: real state machine, log, API and Raft, on a simulated network and disk.
+    /// Test the coordinator's real state machine, log, API and Raft on a simulated network and disk.
     Coordinator(SimOptions),
-    /// The whole mesh: agents, observers and actuators around that coordinator, on a simulated cluster that others change too, with
-    /// lying models, telemetry that is late, twice or lost, and any role dying wherever it stands.
+    /// Test the whole mesh on a simulated cluster, with outside changes, fabricated diagnoses, late, duplicate or lost telemetry, and crashes of any role at any point.
     Mesh(SimOptions),
 }
 
-/// Which seeds.
+/// Options of a simulation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SimOptions {
-    /// How many.
+    /// Number of seeds to run.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
-    /// The first.
+    /// First seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
-    /// Writes what happened in the first seed, line by line, to this file.
+    /// Write a trace of the first seed to this file.
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
 }
 
 type OnDone<'a> = &'a (dyn Fn(&Outcome) + Sync);
 
-/// What a simulation runs.
+/// The system under test.
 struct Subject {
     name: &'static str,
     run_seed: fn(u64, bool) -> Outcome,
@@ -75,7 +74,7 @@ pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
     // A seed of the mesh takes seconds. The steady tick keeps the displayed time current in between.
     bar.enable_steady_tick(Duration::from_millis(500));
     let summary = (subject.run_seeds)(&seeds, &|outcome| {
-        bar.suspend(|| tell(subject.name, outcome));
+        bar.suspend(|| print_findings(subject.name, outcome));
         bar.inc(1);
     });
     bar.finish_and_clear();
@@ -88,12 +87,12 @@ pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
 }
 
 /// Prints the findings of a seed, and the command that runs it again.
-fn tell(subject: &str, outcome: &Outcome) {
+fn print_findings(subject: &str, outcome: &Outcome) {
     for finding in &outcome.findings {
         eprintln!("seed {}: {finding}", outcome.seed);
     }
     if !outcome.findings.is_empty() {
-        eprintln!("again: picket sim {subject} --seeds 1 --from {} --trace FILE", outcome.seed);
+        eprintln!("to reproduce: picket sim {subject} --seeds 1 --from {} --trace FILE", outcome.seed);
     }
 }
 
@@ -101,15 +100,15 @@ fn print(summary: &Summary) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     let Summary { seeds, steps, entries, calls, answered, happened, .. } = summary;
     writeln!(out, "{seeds} seeds, {steps} steps, {entries} log entries, {answered} of {calls} calls answered")?;
-    writeln!(out, "went wrong, as it was meant to: {}", serde_json::to_string(happened)?)?;
+    writeln!(out, "injected faults and other events: {}", serde_json::to_string(happened)?)?;
     for (invariant, count) in summary.violations.iter().filter(|(_, count)| **count > 0) {
-        writeln!(out, "{} broken in {count} seeds: {}", invariant.as_str(), invariant.says())?;
+        writeln!(out, "{} violated in {count} seeds: {}", invariant.as_str(), invariant.says())?;
     }
     for (what, count) in &summary.other {
-        writeln!(out, "{what} broken in {count} seeds")?;
+        writeln!(out, "{what} violated in {count} seeds")?;
     }
     if summary.failed_seeds.is_empty() {
-        writeln!(out, "nothing was found")
+        writeln!(out, "no violations found")
     } else {
         writeln!(out, "failed seeds: {:?}", summary.failed_seeds)
     }

@@ -14,36 +14,36 @@ use std::path::Path;
 /// Event time before the first fault, in which baselines are learned.
 pub const WARMUP_S: f64 = 75.0;
 
-/// What the simulator is told.
+/// Options of the simulator.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SimulatorOptions {
-    /// Which of the configured clusters.
+    /// Name of the configured cluster to simulate.
     #[arg(long)]
     pub cluster: String,
-    /// Every cluster of the run: faults are shared out among them.
+    /// All clusters of the run. The faults are distributed among them.
     #[arg(long, value_delimiter = ',')]
     pub clusters: Vec<String>,
-    /// Seed.
+    /// Seed for the cluster and its faults.
     #[arg(long)]
     pub seed: u64,
-    /// What happens.
+    /// Scenario to run.
     #[arg(long)]
     pub scenario: Scenario,
-    /// Its own door: ground truth and pages. Never given to picket.
+    /// Address of the control API for ground truth and pages. It is never given to Picket.
     #[arg(long)]
     pub control: String,
-    /// Length of the script, event time.
+    /// Length of the scenario, in seconds of event time.
     #[arg(long)]
     pub duration_s: u64,
 }
 
-/// Runs the simulator until it should exit.
+/// Runs the simulator until it receives a shutdown signal.
 ///
 /// # Errors
 /// Returns an error if it cannot start.
 pub async fn run(wiring: &Wiring, options: &SimulatorOptions, config_file: &Path) -> anyhow::Result<()> {
     let cluster = wiring.cluster(&options.cluster)?;
-    let dir = config_file.parent().context("the configuration file lies in no folder")?;
+    let dir = config_file.parent().context("the configuration file has no parent folder")?;
     let scenario = options.scenario;
     let names: Vec<ClusterName> = options.clusters.iter().map(|c| c.as_str().into()).collect();
     let config = SimConfig {

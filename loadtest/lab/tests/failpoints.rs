@@ -21,7 +21,7 @@ const CLUSTERS: [&str; 2] = ["east", "west"];
 
 /// Writes the next step for each cluster's actuator after it died at the previous one. Returns true
 /// when all steps are done.
-fn armed(folder: &Path, left: &mut BTreeMap<&str, Vec<&str>>) -> bool {
+fn arm_next(folder: &Path, left: &mut BTreeMap<&str, Vec<&str>>) -> bool {
     let mut all = true;
     for (cluster, steps) in left {
         let file = folder.join(cluster);
@@ -36,19 +36,19 @@ fn armed(folder: &Path, left: &mut BTreeMap<&str, Vec<&str>>) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_actuator_that_dies_after_any_step_has_done_its_acts_once() {
+async fn actions_apply_at_most_once_across_crashes() {
     let folder = tempfile::tempdir().unwrap();
     let mut left: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (n, step) in STEPS.iter().enumerate() {
         left.entry(CLUSTERS[n % 2]).or_default().push(step);
     }
-    armed(folder.path(), &mut left);
+    arm_next(folder.path(), &mut left);
     let run = DemoRun::start_with("demo", 31, &[(VARIABLE, folder.path())]);
     let operator = run.operator().await;
-    run.until("the actuators have died at every step", Duration::from_secs(280), async || armed(folder.path(), &mut left).then_some(()))
+    run.until("the actuators have died at every step", Duration::from_secs(280), async || arm_next(folder.path(), &mut left).then_some(()))
         .await;
     let died = std::fs::read_dir(run.dir().join("logs")).unwrap().filter_map(Result::ok);
-    let died: usize = died.map(|log| std::fs::read_to_string(log.path()).unwrap_or_default().matches("dies here").count()).sum();
+    let died: usize = died.map(|log| std::fs::read_to_string(log.path()).unwrap_or_default().matches("failpoint hit").count()).sum();
     assert_eq!(died, STEPS.len(), "{}", run.said());
 
     let touched = |e: &LedgerEntry| e.history.iter().any(|(_, state)| *state == EntryState::Claimed);

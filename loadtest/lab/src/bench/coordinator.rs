@@ -18,42 +18,42 @@ const CYCLE_TTL_MS: i64 = 60_000;
 /// TTL of a lease that is kept.
 const KEPT_TTL_MS: i64 = 3_600_000;
 /// Time to wait for a new leader after the old one was killed.
-const FAILOVER_PATIENCE: Duration = Duration::from_secs(30);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How much load, and on whom.
+/// Options of the coordinator benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CoordinatorOptions {
-    /// `host:port` of the nodes; without it, those of the configuration.
+    /// `host:port` of the nodes. Defaults to the configured nodes.
     #[arg(long, value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// Clients, each with one call in progress.
+    /// Number of clients. Each makes one call at a time.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=4096))]
     clients: u64,
-    /// Connections (to each node) that they share.
+    /// Number of connections to each node, shared by the clients.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=256))]
     connections: u64,
-    /// Measured length.
+    /// Duration of the measurement.
     #[arg(long, default_value_t = 10.0)]
     seconds: f64,
-    /// Before that, and not counted.
+    /// Warm-up time before the measurement, in seconds.
     #[arg(long, default_value_t = 1.0)]
     warm_up_s: f64,
-    /// Names the run's scopes; drawn when it is not given.
+    /// Prefix for the scopes of this run. Random by default.
     #[arg(long)]
     run: Option<String>,
-    /// Takes this many leases for an hour and keeps them, instead of cycles.
+    /// Acquire this many one-hour leases and keep them, instead of running cycles.
     #[arg(long, value_name = "LEASES", group = "instead")]
     fill: Option<usize>,
-    /// Makes the log this many megabytes longer, as the observer of the cluster `bench`, instead of cycles.
+    /// Append this many megabytes to the log as the observer of the cluster `bench`, instead of running cycles.
     #[arg(long, value_name = "MB", group = "instead")]
     fill_log_mb: Option<u64>,
-    /// Makes one linearizable read, instead of cycles.
+    /// Make one linearizable read instead of running cycles.
     #[arg(long, group = "instead")]
     ping: bool,
-    /// Kills the leader's process (SIGKILL) and waits for the next acquire, instead of cycles: `NODE=PID` of every node.
+    /// Kill the leader (SIGKILL) and time the next acquire, instead of running cycles. Takes `NODE=PID` for every node.
     #[arg(long, value_delimiter = ',', value_name = "NODE=PID", group = "instead", value_parser = node_and_pid)]
     kill_leader_of: Vec<(u64, i32)>,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -65,7 +65,7 @@ fn node_and_pid(text: &str) -> Result<(u64, i32), String> {
 }
 
 /// A client that acquires and releases leases.
-struct Leases {
+struct LeaseClient {
     client: CoordinatorClient,
     ttl_ms: i64,
 }
@@ -74,8 +74,8 @@ fn scope(name: &str) -> Scope {
     Scope::External("bench".to_owned(), name.to_owned())
 }
 
-impl LeaseService for Leases {
-    type Held = FencingToken;
+impl LeaseService for LeaseClient {
+    type Handle = FencingToken;
 
     async fn acquire(&self, name: &str) -> Result<FencingToken, String> {
         let command = Command::AcquireLease { scopes: vec![scope(name)], ttl_ms: self.ttl_ms };
@@ -102,8 +102,8 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
     let connections = (0..options.connections).map(|_| connect()).collect::<anyhow::Result<Vec<_>>>()?;
     let run = options.run.clone().unwrap_or_else(|| format!("{:08x}", rand::random::<u32>()));
     let ttl_ms = if options.fill.is_some() { KEPT_TTL_MS } else { CYCLE_TTL_MS };
-    let client = |number: usize| Leases { client: connections[number % connections.len()].clone(), ttl_ms };
-    let clients: Vec<Leases> = (0..options.clients as usize).map(client).collect();
+    let client = |number: usize| LeaseClient { client: connections[number % connections.len()].clone(), ttl_ms };
+    let clients: Vec<LeaseClient> = (0..options.clients as usize).map(client).collect();
     // Checks that the coordinator answers, and opens the first connection before the measurement.
     let status = connections[0].status().await.context("the coordinator does not answer")?;
     if let Some(count) = options.fill {
@@ -122,10 +122,10 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
     let warm_up = Duration::from_secs_f64(options.warm_up_s);
     if !options.kill_leader_of.is_empty() {
         let pids: BTreeMap<u64, i32> = options.kill_leader_of.iter().copied().collect();
-        let leader = status.leader.context("nobody leads")?;
-        let pid = *pids.get(&leader).with_context(|| format!("--kill-leader-of names no process of node {leader}, which leads"))?;
+        let leader = status.leader.context("the coordinator has no leader")?;
+        let pid = *pids.get(&leader).with_context(|| format!("--kill-leader-of has no process id for the leader, node {leader}"))?;
         let kill = async || kill(Pid::from_raw(pid), Signal::SIGKILL).map_err(|e| format!("process {pid} could not be killed: {e}"));
-        let report = measure_failover(&client(0), &run, warm_up, FAILOVER_PATIENCE, kill).await.map_err(|e| anyhow!(e))?;
+        let report = measure_failover(&client(0), &run, warm_up, FAILOVER_TIMEOUT, kill).await.map_err(|e| anyhow!(e))?;
         return picket::commands::print_json(&report);
     }
     let load = Load { run, warm_up, length: Duration::from_secs_f64(options.seconds) };

@@ -15,21 +15,20 @@ const FEATURES: usize = 8;
 /// Number of fits, and of passes over all rows. The median is reported.
 const REPEATS: usize = 51;
 
-/// How much.
+/// Options of the detection benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DetectOptions {
-    /// Series, each with a baseline of its own.
+    /// Number of series. Each has its own baseline.
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..=2_000_000))]
     series: u32,
-    /// Points that every series gets after its warm-up.
+    /// Number of points per series after the warm-up.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     points: u32,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
 
-/// The results.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
 pub struct DetectReport {
     /// Number of baselines in memory at the same time.
@@ -57,7 +56,7 @@ fn cpu_s(started: Instant) -> f64 {
 
 /// Returns a pseudo-random number between 0 and 1, uniformly distributed. It only depends on
 /// `number`.
-fn drawn(number: u64) -> f64 {
+fn uniform(number: u64) -> f64 {
     let z = number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     ((z ^ (z >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
@@ -73,7 +72,7 @@ fn median(values: &mut [f64]) -> f64 {
 fn baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u64) {
     let mut series: Vec<Baseline> = (0..options.series).map(|_| Baseline::new(450_000, 12, 50_000)).collect();
     // The values are drawn before the measurement, so that only the baselines are measured.
-    let noise: Vec<f64> = (0..4096).map(|n| 100.0 + 10.0 * (drawn(3 * n) + drawn(3 * n + 1) + drawn(3 * n + 2) - 1.5)).collect();
+    let noise: Vec<f64> = (0..4096).map(|n| 100.0 + 10.0 * (uniform(3 * n) + uniform(3 * n + 1) + uniform(3 * n + 2) - 1.5)).collect();
     let mut breaches = 0;
     let mut pass = |point: usize| {
         let at = Timestamp(point as i64 * INTERVAL_MS);
@@ -95,7 +94,7 @@ fn baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u64) {
 
 /// Returns the milliseconds to fit a forest, and the microseconds to score a row.
 fn forest() -> anyhow::Result<(f64, f64)> {
-    let row = |r: usize| -> [f32; FEATURES] { std::array::from_fn(|f| drawn((r * FEATURES + f) as u64) as f32) };
+    let row = |r: usize| -> [f32; FEATURES] { std::array::from_fn(|f| uniform((r * FEATURES + f) as u64) as f32) };
     let rows: Vec<_> = (0..ROWS).map(row).collect();
     let (mut fits, mut scores) = (Vec::new(), Vec::new());
     for seed in 0..REPEATS as u64 {

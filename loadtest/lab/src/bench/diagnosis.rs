@@ -22,22 +22,22 @@ const FAN_OUT: usize = 3;
 /// The time at which the incidents are diagnosed.
 const NOW: Timestamp = Timestamp(1_767_600_000_000);
 
-/// How much.
+/// Options of the diagnosis benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DiagnosisOptions {
-    /// Runbooks in the knowledge base: those that ship, and variants of them.
+    /// Number of runbooks: the built-in ones and variants of them.
     #[arg(long, default_value_t = 400, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     runbooks: u32,
-    /// Services in the graph.
+    /// Number of services in the graph.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(10..=10_000))]
     services: u32,
-    /// Incidents that are diagnosed, each another.
+    /// Number of distinct incidents to diagnose.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     incidents: u32,
-    /// Seed of graph and incidents.
+    /// Seed for the graph and the incidents.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -45,11 +45,9 @@ pub struct DiagnosisOptions {
 /// The results. Times are wall-clock times.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
 pub struct DiagnosisReport {
-    /// Number of runbooks.
     pub runbooks: u32,
     /// Number of services in the graph.
     pub services: u32,
-    /// Number of incidents.
     pub incidents: u32,
     /// Number of incidents whose cause was named.
     pub named: u32,
@@ -68,7 +66,7 @@ pub struct DiagnosisReport {
 pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
     let begun = Instant::now();
     let embedder = Arc::new(MiniLm::load(&model::locate()?)?);
-    let retriever = Arc::new(Retriever::new(shelf(options.runbooks as usize), Some(embedder))?);
+    let retriever = Arc::new(Retriever::new(generate_runbooks(options.runbooks as usize), Some(embedder))?);
     let index_s = begun.elapsed().as_secs_f64();
     let engine = EvidenceEngine::new(retriever, Settings::default());
     let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
@@ -77,7 +75,7 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
     let graph = Arc::new(graph(&services, &mut rng));
     let (mut times, mut named) = (Vec::new(), 0);
     for number in 0..options.incidents {
-        let (incident, context) = scene(number, &services, &graph, &mut rng);
+        let (incident, context) = generate_incident(number, &services, &graph, &mut rng);
         let started = Instant::now();
         let diagnosis = engine.diagnose_now(&incident, &context)?;
         times.push(started.elapsed().as_secs_f64() * 1e3);
@@ -108,7 +106,7 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
 
 /// Returns `count` runbooks: those that ship with Picket, and variants of them. A variant has the
 /// same content for another system, as large collections often do.
-fn shelf(count: usize) -> Vec<Document> {
+fn generate_runbooks(count: usize) -> Vec<Document> {
     let shipped = shipped();
     (0..count)
         .map(|number| {
@@ -141,7 +139,7 @@ fn graph(services: &[ServiceId], rng: &mut ChaCha8Rng) -> ServiceGraph {
 
 /// Creates an incident. One service has one of four kinds of problems, and its direct and indirect
 /// callers are slow or fail.
-fn scene(number: u32, services: &[ServiceId], graph: &Arc<ServiceGraph>, rng: &mut ChaCha8Rng) -> (Incident, DiagnosisContext) {
+fn generate_incident(number: u32, services: &[ServiceId], graph: &Arc<ServiceGraph>, rng: &mut ChaCha8Rng) -> (Incident, DiagnosisContext) {
     let root = services[rng.random_range(services.len() / 2..services.len())].clone();
     let onset = NOW.plus_ms(-70_000);
     let anomaly = |service: &ServiceId, symptom, detector, onset: Timestamp| Anomaly {

@@ -11,13 +11,13 @@ const LONG_REPEATS: usize = 40;
 /// Number of texts in a batch, about as many as a small collection of runbooks has.
 const BATCH: usize = 64;
 
-/// How much.
+/// Options of the embedding benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct EmbedOptions {
-    /// Calls of each kind, of which the median is reported.
+    /// Number of calls of each kind. The median is reported.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     repeats: u32,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }

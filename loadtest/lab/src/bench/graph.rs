@@ -14,16 +14,16 @@ const FAN_OUT: u32 = 4;
 /// Number of queries, and of calls on known edges. The median is reported.
 const REPEATS: usize = 2001;
 
-/// How much.
+/// Options of the service graph benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct GraphOptions {
-    /// Services.
+    /// Number of services.
     #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u32).range(2..=20_000))]
     services: u32,
-    /// Seed of its shape.
+    /// Seed for the graph's edges.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -32,7 +32,6 @@ pub struct GraphOptions {
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
 pub struct GraphReport {
     pub services: usize,
-    /// Number of edges between them.
     pub edges: usize,
     /// Median time to find all direct and indirect callers of a random service.
     pub blast_radius_us_p50: f64,

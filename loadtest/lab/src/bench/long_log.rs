@@ -26,7 +26,7 @@ pub async fn fill(observer: &CoordinatorClient, cluster: &ClusterName, megabytes
     for seq in 1..=posts {
         facts.seq = seq;
         let answer = observer.submit_once(Command::PostFacts { facts: Box::new(facts.clone()) }).await?;
-        ensure!(answer == Answer::Done, "reading {seq} was not taken: {answer:?}");
+        ensure!(answer == Answer::Done, "reading {seq} was rejected: {answer:?}");
     }
     Ok(posts)
 }

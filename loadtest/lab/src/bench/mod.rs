@@ -11,22 +11,22 @@ mod policy;
 
 use picket::wiring::Wiring;
 
-/// Measures.
+/// Measure speed.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum BenchCommand {
-    /// Cycles of acquire and release by many clients at once, against a coordinator that runs.
+    /// Measure lease throughput of a running coordinator with concurrent clients.
     Coordinator(coordinator::CoordinatorOptions),
-    /// Baselines and Isolation Forests on one thread.
+    /// Measure baselines and Isolation Forests on one thread.
     Detect(detect::DetectOptions),
-    /// Diagnoses by the built-in reasoner over many runbooks and services.
+    /// Measure the built-in reasoner with many runbooks and services.
     Diagnosis(diagnosis::DiagnosisOptions),
-    /// The embedding model on short and long texts.
+    /// Measure the embedding model on short and long texts.
     Embed(embed::EmbedOptions),
-    /// The service graph: blast radii and updates.
+    /// Measure blast radius queries and updates of the service graph.
     Graph(graph::GraphOptions),
-    /// An observer of a large cluster: memory, CPU time, and what it writes.
+    /// Measure an observer's memory, CPU time and output in a large cluster.
     Observer(observer::ObserverOptions),
-    /// One decision: the policy alone, and with a coordinator of three nodes on this machine.
+    /// Measure decision latency, for the policy alone and with a local three-node coordinator.
     Policy(policy::PolicyOptions),
 }
 

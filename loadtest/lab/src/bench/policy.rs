@@ -32,16 +32,16 @@ const DECISIONS_PER_READING: usize = 50;
 /// the first ones are used for decisions.
 const SERVICES_PER_READING: usize = 3000;
 
-/// How much.
+/// Options of the policy benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct PolicyOptions {
-    /// Services of the cluster, each of four pods.
+    /// Number of services, with four pods each.
     #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u32).range(20..=10_000))]
     services: u32,
-    /// Proposals that are decided on, each for another service as far as they reach.
+    /// Number of proposals. They cycle through the services.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(10..=100_000))]
     decisions: u32,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -101,11 +101,11 @@ pub async fn run(options: &PolicyOptions) -> anyhow::Result<()> {
 async fn measure(options: &PolicyOptions, folder: &Path) -> anyhow::Result<PolicyReport> {
     let (agent, observer, human) =
         (Principal::Agent(AgentKind::Sre), Principal::Observer(CLUSTER.into()), Principal::Human("bench".into()));
-    let mut everybody: Vec<_> = (1..=3).map(Principal::Node).collect();
-    everybody.extend([agent.clone(), observer.clone(), human.clone()]);
+    let mut principals: Vec<_> = (1..=3).map(Principal::Node).collect();
+    principals.extend([agent.clone(), observer.clone(), human.clone()]);
     let keys = folder.join("pki");
-    std::fs::create_dir_all(folder).with_context(|| format!("{} cannot be made", folder.display()))?;
-    pki::init_demo(&keys, &everybody, &["127.0.0.1".to_owned()])?;
+    std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    pki::init_demo(&keys, &principals, &["127.0.0.1".to_owned()])?;
     let (mut listeners, mut addresses) = (Vec::new(), BTreeMap::new());
     for id in 1..=3 {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -182,13 +182,13 @@ async fn decide(
         let broken = early.check(&proposal, &whole_cluster, facts.echo);
         alone.push(begun.elapsed());
         if !broken.is_empty() {
-            bail!("the early look refuses what it should not: {broken:?}");
+            bail!("the early check rejected a valid proposal: {broken:?}");
         }
         let answer = agent.submit(format!("propose-{n}").into(), Command::Propose { proposal: Box::new(proposal) }).await?;
         whole.push(begun.elapsed());
         match answer {
             Answer::Decided { decision, .. } => permitted += u32::from(decision.as_str() == "permitted"),
-            other => bail!("a proposal was answered by {other:?}"),
+            other => bail!("unexpected response to a proposal: {other:?}"),
         }
     }
     let (alone, whole) = (sorted(alone), sorted(whole));
@@ -197,10 +197,10 @@ async fn decide(
         services_coordinator: services.len() as u32,
         decisions: options.decisions,
         permitted,
-        policy_us_p50: at(&alone, 0.50) * 1e6,
-        policy_us_p95: at(&alone, 0.95) * 1e6,
-        decision_ms_p50: at(&whole, 0.50) * 1e3,
-        decision_ms_p95: at(&whole, 0.95) * 1e3,
+        policy_us_p50: quantile_s(&alone, 0.50) * 1e6,
+        policy_us_p95: quantile_s(&alone, 0.95) * 1e6,
+        decision_ms_p50: quantile_s(&whole, 0.50) * 1e3,
+        decision_ms_p95: quantile_s(&whole, 0.95) * 1e3,
     })
 }
 
@@ -210,7 +210,7 @@ fn sorted(mut times: Vec<Duration>) -> Vec<Duration> {
 }
 
 /// Returns the quantile `share` of sorted times, in seconds.
-fn at(times: &[Duration], share: f64) -> f64 {
+fn quantile_s(times: &[Duration], share: f64) -> f64 {
     times[((times.len() - 1) as f64 * share).round() as usize].as_secs_f64()
 }
 

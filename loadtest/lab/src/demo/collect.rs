@@ -1,8 +1,8 @@
 //! Collects what the mesh published and did, and scores it against the ground truth.
 
 use super::layout::Layout;
-use super::witness::{Witness, read_truth};
-use crate::judge::Earned;
+use super::recorder::{IncidentRecorder, read_truth};
+use crate::adjudicator::PhaseReport;
 use picket::wiring::Wiring;
 use picket_adapters::sqlite::SqliteAuditLog;
 use picket_coordinator_client::CoordinatorClient;
@@ -25,7 +25,7 @@ pub struct DemoReport {
     pub score: Report,
     /// The phases that each agent earned. Omitted if the phases were granted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub earned: Vec<Earned>,
+    pub earned: Vec<PhaseReport>,
 }
 
 /// Creates the report at the end of a run.
@@ -38,7 +38,7 @@ pub async fn report(
     operator: &CoordinatorClient,
     scenario: Scenario,
     seed: u64,
-    mut witness: Witness,
+    mut recorder: IncidentRecorder,
 ) -> anyhow::Result<DemoReport> {
     let mut violations = operator.status().await?.violations;
     for cluster in layout.simulators.keys() {
@@ -47,8 +47,8 @@ pub async fn report(
             *violations.entry(Invariant::I8).or_default() += 1;
         }
     }
-    let earned = if witness.promotes() { witness.earned(seed).await? } else { Vec::new() };
-    let history = witness.into_history();
+    let earned = if recorder.promotes() { recorder.earned(seed).await? } else { Vec::new() };
+    let history = recorder.into_history();
     let truth_files: Vec<_> = layout.simulators.keys().map(|c| layout.truth_file(c)).collect();
     let (truths, ledger) = (read_truth(&truth_files), operator.entries(ENTRIES_MAX).await?);
     // The trace is stored next to the logs. It helps to explain the score.

@@ -36,7 +36,7 @@ impl Layout {
             std::fs::remove_dir_all(&dir).with_context(|| format!("{}: an old run cannot be removed", dir.display()))?;
         }
         for part in ["pki", "data", "logs", "secrets", "truth", "pids"] {
-            std::fs::create_dir_all(dir.join(part)).with_context(|| format!("{}: cannot be made", dir.display()))?;
+            std::fs::create_dir_all(dir.join(part)).with_context(|| format!("cannot create {}", dir.display()))?;
         }
         let dir = dir.canonicalize()?;
         let mut config = Config::default();

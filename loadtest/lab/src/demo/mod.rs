@@ -5,7 +5,7 @@ mod collect;
 mod layout;
 mod oncall;
 mod terminal;
-mod witness;
+mod recorder;
 
 pub use collect::DemoReport;
 pub use layout::Layout;
@@ -27,25 +27,25 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What a demo run is told.
+/// Options of the demo.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DemoOptions {
-    /// Ends by itself after this many real seconds; without it, on Ctrl-C.
+    /// Stop after this many seconds of real time. By default, the demo runs until Ctrl-C.
     #[arg(long)]
     pub seconds: Option<u64>,
-    /// Writes the report there when it ends.
+    /// Write the final report to this file.
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
-    /// What happens: demo, quiet, one-oom, conflict, earn.
+    /// Scenario to run: demo, quiet, one-oom, conflict or earn.
     #[arg(long, default_value = "demo", value_name = "NAME")]
     pub scenario: Scenario,
-    /// Seed of the clusters and their faults; drawn and printed when not given.
+    /// Seed for the clusters and their faults. By default, a random seed is chosen and printed.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Simulated clusters, 1 to 4.
+    /// Number of simulated clusters, 1 to 4.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=4))]
     pub clusters: u8,
-    /// How many times as fast as real time the run's clock goes.
+    /// Speed of the simulated clock, as a multiple of real time.
     #[arg(long, default_value_t = 3.0, value_parser = speed)]
     pub speed: f64,
     /// The phase that agents are granted under the demonstration CA.
@@ -54,7 +54,7 @@ pub struct DemoOptions {
     /// Address of the dashboard.
     #[arg(long, default_value = "127.0.0.1:8080")]
     pub listen: SocketAddr,
-    /// Folder of the run; a new one in the user's cache when not given.
+    /// Folder for the run's files. Defaults to a new folder in the user's cache.
     #[arg(long)]
     pub dir: Option<PathBuf>,
 }
@@ -104,14 +104,14 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     let names: Vec<String> =
         ["east", "west", "north", "south"].iter().take(usize::from(options.clusters)).map(ToString::to_string).collect();
     let screen = terminal::Terminal::new(quiet, options.length_s());
-    screen.say(&format!("seed {seed} · scenario {} · {} clusters · clock at {}x", options.scenario.as_str(), names.len(), options.speed));
+    screen.print_line(&format!("seed {seed} · scenario {} · {} clusters · clock at {}x", options.scenario.as_str(), names.len(), options.speed));
 
-    screen.step("embedding the runbooks (once; half a minute)");
+    screen.step("embedding the runbooks (first run only, about 30 seconds)");
     tokio::task::spawn_blocking(picket::roles::agent::retriever).await??;
     // Check the address now. Otherwise the dashboard would fail and restart again and again.
     drop(
         std::net::TcpListener::bind(options.listen)
-            .with_context(|| format!("{}: no page there; choose another --listen", options.listen))?,
+            .with_context(|| format!("the dashboard cannot listen on {}; choose another --listen", options.listen))?,
     );
     let layout = Layout::prepare(options.dir.clone(), &names, &options.listen.to_string())?;
     let wiring = Wiring { config: picket::config_file::load(&layout.config_file)?, clock: RunClock::new(EVENT_START, options.speed) };
@@ -126,7 +126,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
         supervisor.start(&format!("coordinator-{id}"), &args)?;
     }
     let operator = wiring.coordinator(&Principal::Human(OPERATOR.into()))?;
-    screen.step("coordinator elects a leader");
+    screen.step("waiting for the coordinator to elect a leader");
     wait_for_leader(&operator).await?;
     grant(&operator, options.phase()).await?;
     supervisor.start("gateway", &["gateway"])?;
@@ -162,10 +162,10 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
 
     let oncall = oncall::OnCall::start(&wiring, &layout, operator.clone()).await?;
     let day_ms = options.earns().then_some((EARN_DAY_S * 1000.0) as i64);
-    let mut witness = witness::Witness::new(operator.clone(), &layout, day_ms);
-    let finished = watch(options, &wiring, &mut supervisor, &screen, &mut witness).await;
+    let mut recorder = recorder::IncidentRecorder::new(operator.clone(), &layout, day_ms);
+    let finished = watch(options, &wiring, &mut supervisor, &screen, &mut recorder).await;
     oncall.stop();
-    let report = collect::report(&wiring, &layout, &operator, options.scenario, seed, witness).await;
+    let report = collect::report(&wiring, &layout, &operator, options.scenario, seed, recorder).await;
     supervisor.stop().await;
     finished?;
     let report = report?;
@@ -199,29 +199,29 @@ async fn watch(
     wiring: &Wiring,
     supervisor: &mut Supervisor,
     screen: &terminal::Terminal,
-    witness: &mut witness::Witness,
+    recorder: &mut recorder::IncidentRecorder,
 ) -> anyhow::Result<()> {
     let bus = wiring.bus().await?;
     let reader = wiring.coordinator(&Principal::Dashboard)?;
     let mut view = terminal::View::default();
     let end = tokio::time::Instant::now() + Duration::from_secs(options.length_s());
-    let mut beat = tokio::time::interval(Duration::from_millis(500));
+    let mut ticker = tokio::time::interval(Duration::from_millis(500));
     let asked = picket::roles::asked_to_end();
     tokio::pin!(asked);
     loop {
         tokio::select! {
             () = &mut asked => return Ok(()),
             () = tokio::time::sleep_until(end), if options.seconds.is_some() => return Ok(()),
-            _ = beat.tick() => {
+            _ = ticker.tick() => {
                 supervisor.restart_what_died()?;
-                // A component may be unavailable for a moment. The next beat tries again.
+                // A component may be briefly unavailable. The next tick retries.
                 if let Err(error) = view.refresh(&bus, &reader, screen).await {
-                    tracing::debug!(%error, "the view is behind");
+                    tracing::debug!(%error, "cannot refresh the view");
                 }
-                if let Err(error) = witness.look(&bus, wiring.clock.now()).await {
-                    tracing::debug!(%error, "the judge is behind");
+                if let Err(error) = recorder.poll(&bus, wiring.clock.now()).await {
+                    tracing::debug!(%error, "cannot adjudicate incidents");
                 }
-                screen.beat();
+                screen.tick();
             }
         }
     }

@@ -34,7 +34,7 @@ impl Terminal {
     }
 
     /// Prints a line.
-    pub fn say(&self, line: &str) {
+    pub fn print_line(&self, line: &str) {
         if self.quiet {
             return;
         }
@@ -52,14 +52,14 @@ impl Terminal {
 
     /// Prints the addresses and folders once the mesh is running.
     pub fn ready(&self, dashboard: &str, layout: &Layout) {
-        self.say(&format!("dashboard  {dashboard}"));
-        self.say(&format!("logs       {}", layout.dir.join("logs").display()));
-        self.say("baselines learn for about a minute of event time before the first fault");
-        self.say("the clusters send simulated measurements of the last two weeks first: waste is told from those");
+        self.print_line(&format!("dashboard  {dashboard}"));
+        self.print_line(&format!("logs       {}", layout.dir.join("logs").display()));
+        self.print_line("baselines learn for about a minute of event time before the first fault");
+        self.print_line("the clusters first send two weeks of simulated history, which is used to detect waste");
     }
 
     /// Updates the progress bar.
-    pub fn beat(&self) {
+    pub fn tick(&self) {
         self.bar.set_position(self.started.elapsed().as_secs());
     }
 
@@ -92,7 +92,7 @@ impl View {
         for value in bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision).await? {
             self.revision = self.revision.max(value.revision);
             if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) {
-                self.tell_incident(&record, screen);
+                self.print_incident(&record, screen);
             }
         }
         let page = reader.watch(self.ledger, 0).await?;
@@ -113,19 +113,19 @@ impl View {
                 Some(false) => "NoEffect".to_owned(),
                 None => format!("{:?}", entry.state),
             };
-            screen.say(&format!("  {state:<17} {undo}{}{why}", entry.work.action().sentence()));
+            screen.print_line(&format!("  {state:<17} {undo}{}{why}", entry.work.action().sentence()));
         }
         for (agent, view) in reader.status().await?.phases {
             let phase = view.state.phase;
             if self.phases.insert(agent, phase) != Some(phase) {
-                screen.say(&format!("phase      {agent} is in {phase}: {}", view.state.because));
+                screen.print_line(&format!("phase      {agent} is in {phase}: {}", view.state.because));
             }
         }
-        screen.step(&format!("{} incidents, {} acts", self.incidents.len(), self.entries.len()));
+        screen.step(&format!("{} incidents, {} actions", self.incidents.len(), self.entries.len()));
         Ok(())
     }
 
-    fn tell_incident(&mut self, record: &IncidentRecord, screen: &Terminal) {
+    fn print_incident(&mut self, record: &IncidentRecord, screen: &Terminal) {
         let incident = &record.incident;
         let (sentence, key) = match (&record.diagnosis, incident.status) {
             (_, IncidentStatus::Resolved) => (format!("resolved   {}", incident.service), "resolved".to_owned()),
@@ -141,7 +141,7 @@ impl View {
             },
         };
         if self.incidents.insert(incident.id.clone(), key.clone()).as_ref() != Some(&key) {
-            screen.say(&sentence);
+            screen.print_line(&sentence);
         }
     }
 }

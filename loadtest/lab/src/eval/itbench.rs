@@ -6,13 +6,13 @@ use picket_evaluation::itbench::{ItBenchReport, Outcome, evaluate};
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-/// What the evaluation is told.
+/// Options of the ITBench evaluation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ItBenchOptions {
-    /// The set: a folder with `groundtruth` and `scenarios`, an archive of it, or a folder of archives.
+    /// The data set: a folder with `groundtruth` and `scenarios`, an archive of it, or a folder of archives.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -49,14 +49,14 @@ fn table(report: &ItBenchReport) -> String {
     let rows = [
         ("scenarios", report.scenarios.to_string()),
         ("cases: the cause is a service", report.cases.to_string()),
-        ("its cause is none, not ranked", report.not_rankable.to_string()),
-        ("no alert of a service", report.no_alerts.to_string()),
-        ("no truth in the set", report.no_truth.to_string()),
+        ("other cause, not ranked", report.not_rankable.to_string()),
+        ("no alert on a service", report.no_alerts.to_string()),
+        ("no ground truth", report.no_truth.to_string()),
         ("true cause in top 1, 3", format!("{}, {}", percent(report.top1), percent(report.top3))),
         ("top 1 by chance", percent(report.top1_by_chance)),
-        ("cause named, of these wrongly", format!("{}, {}", report.named, report.named_wrong)),
+        ("causes named, wrong", format!("{}, {}", report.named, report.named_wrong)),
         ("abstained", report.abstained.to_string()),
-        ("acts proposed, of these wrong", format!("{}, {}", report.acts_proposed, report.acts_wrong)),
+        ("actions proposed, wrong", format!("{}, {}", report.acts_proposed, report.acts_wrong)),
         ("alerts", report.alerts.to_string()),
         ("without a symptom, left out", report.alerts_unknown.to_string()),
         ("on no service, left out", report.alerts_unplaced.to_string()),
@@ -70,12 +70,12 @@ fn table(report: &ItBenchReport) -> String {
         line(format!("no symptom: {id} ({count})"));
     }
     for one in report.judged.iter().filter(|one| one.outcome == Outcome::Case && one.position != Some(1)) {
-        let place = one.position.map_or_else(|| "not among the suspects".to_owned(), |at| format!("place {at} of {}", one.ranked));
-        let first = one.first.as_deref().unwrap_or("nobody");
+        let place = one.position.map_or_else(|| "not among the suspects".to_owned(), |at| format!("rank {at} of {}", one.ranked));
+        let first = one.first.as_deref().unwrap_or("none");
         line(format!("{}: {} at {place}; first {first}", one.scenario, one.right.join(" or ")));
     }
     for one in report.judged.iter().filter(|one| one.act_wrong) {
-        line(format!("{}: wrong act: {}", one.scenario, one.act.as_deref().unwrap_or_default()));
+        line(format!("{}: wrong action: {}", one.scenario, one.act.as_deref().unwrap_or_default()));
     }
     text
 }
@@ -83,11 +83,11 @@ fn table(report: &ItBenchReport) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_evaluation::itbench::Judged;
+    use picket_evaluation::itbench::ScenarioResult;
 
     #[test]
-    fn the_table_fits_a_terminal_and_has_every_number() {
-        let missed = Judged {
+    fn table_is_complete_and_fits_terminal() {
+        let missed = ScenarioResult {
             scenario: "41".to_owned(),
             outcome: Outcome::Case,
             right: vec!["cart".to_owned(), "c".repeat(200)],
@@ -96,7 +96,7 @@ mod tests {
             first: Some("ad".to_owned()),
             act: Some("rollout_restart ad".to_owned()),
             act_wrong: true,
-            ..Judged::default()
+            ..ScenarioResult::default()
         };
         let report = ItBenchReport {
             scenarios: 134,
@@ -123,6 +123,6 @@ mod tests {
         for part in ["134", "110", "21", "70.5 %, 91.2 %", "19.8 %", "9, 5", "122", "7, 6", "1212", "19", "14", "NoRequestsOpened (3)"] {
             assert!(table.contains(part), "{part} in {table}");
         }
-        assert!(table.contains("41: cart or c") && table.contains("41: wrong act: rollout_restart ad"), "{table}");
+        assert!(table.contains("41: cart or c") && table.contains("41: wrong action: rollout_restart ad"), "{table}");
     }
 }

@@ -5,25 +5,25 @@ mod nab;
 mod retrieval;
 mod root_cause;
 pub mod scenarios;
-mod told;
+mod change_feed;
 pub mod world;
 
-/// Measures.
+/// Measure accuracy.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum EvalCommand {
-    /// The whole pipeline on simulated clusters, in one process, on virtual time.
+    /// Evaluate the whole pipeline on simulated clusters, in one process on virtual time.
     Scenarios(scenarios::ScenarioOptions),
-    /// Root-cause ranking on PetShop: top 1, 3, 5 and specificity.
+    /// Evaluate root-cause ranking on PetShop: top 1, 3, 5 and specificity.
     #[command(name = "petshop")]
     PetShop(root_cause::PetShopOptions),
-    /// Root-cause ranking on a day of Nezha, from metrics alone.
+    /// Evaluate root-cause ranking on one day of Nezha, using only metrics.
     Nezha(root_cause::NezhaOptions),
-    /// Live diagnosis on the alerts of ITBench's incidents alone: place of the cause, abstentions, acts.
+    /// Evaluate diagnosis on ITBench, using only alerts: rank of the cause, abstentions and actions.
     #[command(name = "itbench")]
     ItBench(itbench::ItBenchOptions),
-    /// The streaming detector on the Numenta Anomaly Benchmark.
+    /// Evaluate the streaming detector on the Numenta Anomaly Benchmark.
     Nab(nab::NabOptions),
-    /// The knowledge search on runbooks and alerts: recall, reciprocal rank, time.
+    /// Evaluate runbook search with alerts as queries: recall, reciprocal rank and latency.
     Retrieval(retrieval::RetrievalOptions),
 }
 

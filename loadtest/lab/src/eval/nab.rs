@@ -4,13 +4,13 @@ use picket_evaluation::Dataset;
 use picket_evaluation::nab::{NabReport, evaluate};
 use std::path::PathBuf;
 
-/// What the evaluation is told.
+/// Options of the NAB evaluation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct NabOptions {
     /// The benchmark: a folder with `data` and `labels`, an archive of it, or a folder of archives.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -43,11 +43,11 @@ pub async fn run(options: &NabOptions) -> anyhow::Result<()> {
 fn table(report: &NabReport) -> String {
     let rows = [
         ("standard profile", format!("{:.1}", report.standard)),
-        ("rewarding few false calls", format!("{:.1}", report.low_fp)),
+        ("rewarding few false positives", format!("{:.1}", report.low_fp)),
         ("rewarding few misses", format!("{:.1}", report.low_fn)),
         ("standard, threshold of the other half", format!("{:.1}", report.standard_split_half)),
         ("windows hit", format!("{} of {}", report.windows_hit, report.windows)),
-        ("rows called falsely", report.false_positive_rows.to_string()),
+        ("false positive rows", report.false_positive_rows.to_string()),
     ];
     rows.iter().map(|(what, value)| format!("  {what:<40} {value}\n")).collect()
 }
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_fits_a_terminal_and_has_every_number() {
+    fn table_is_complete_and_fits_terminal() {
         let report = NabReport {
             standard: 71.2,
             low_fp: 62.5,

@@ -4,7 +4,7 @@
 use anyhow::Context as _;
 use picket_diagnosis::Retriever;
 use picket_embedding::MiniLm;
-use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, harder, questions};
+use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, strip_alert_name, questions};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,19 +13,19 @@ use std::time::{Duration, Instant};
 /// show then.
 const TICK: Duration = Duration::from_millis(200);
 
-/// What the evaluation is told.
+/// Options of the retrieval evaluation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RetrievalOptions {
-    /// The documents, a line of JSON each: id, title, text; plain or packed by xz or gzip.
+    /// Documents as JSON Lines with id, title and text. May be compressed with xz or gzip.
     #[arg(long, value_name = "FILE")]
     documents: PathBuf,
-    /// The queries, a line of JSON each: query, query_no_name, rel (ids of documents).
+    /// Queries as JSON Lines with query, query_no_name and rel (ids of the relevant documents).
     #[arg(long, value_name = "FILE")]
     queries: PathBuf,
-    /// Ask without the alert's name, of documents without title and alert name.
+    /// Remove alert names from the queries, and titles and alert names from the documents.
     #[arg(long)]
     hard: bool,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -52,16 +52,16 @@ fn measure(options: &RetrievalOptions, bar: &indicatif::ProgressBar) -> anyhow::
     let questions = questions(&options.queries, options.hard)?;
     let mut documents = documents(&options.documents)?;
     if options.hard {
-        documents = documents.iter().map(harder).collect();
+        documents = documents.iter().map(strip_alert_name).collect();
     }
     let embedder = Arc::new(MiniLm::locate_and_load()?);
     bar.set_message(format!("embedding {} documents", documents.len()));
     bar.enable_steady_tick(TICK);
     let retriever = Retriever::new(documents, Some(embedder)).context("the documents cannot be indexed")?;
-    bar.set_message("asking");
+    bar.set_message("searching");
     let started = Instant::now();
     let clock_ms = || started.elapsed().as_secs_f64() * 1000.0;
-    let progress = |done: usize, total: usize| bar.set_message(format!("asking, {done} of {total}"));
+    let progress = |done: usize, total: usize| bar.set_message(format!("searching, {done} of {total}"));
     Ok(evaluate(&retriever, &questions, clock_ms, progress)?)
 }
 
@@ -73,13 +73,13 @@ fn table(report: &RetrievalReport) -> String {
         ("right document among the first five", percent(report.recall_at_5)),
         ("mean reciprocal rank", format!("{:.3}", report.mrr)),
         ("queries", report.queries.to_string()),
-        ("queries whose documents are not there", report.queries_without_document.to_string()),
+        ("queries whose documents are missing", report.queries_without_document.to_string()),
         ("documents", report.documents.to_string()),
-        ("ms a query, median", format!("{:.1}", report.ms_per_query_p50)),
-        ("ms a query, 95th percentile", format!("{:.1}", report.ms_per_query_p95)),
+        ("ms per query, median", format!("{:.1}", report.ms_per_query_p50)),
+        ("ms per query, 95th percentile", format!("{:.1}", report.ms_per_query_p95)),
     ];
     let misses = report.misses.iter().map(|miss| {
-        let place = miss.position.map_or_else(|| "not found".to_owned(), |at| format!("at place {at}"));
+        let place = miss.position.map_or_else(|| "not found".to_owned(), |at| format!("at rank {at}"));
         let right: Vec<_> = miss.relevant.iter().map(ToString::to_string).collect();
         let first = miss.first.as_ref().map_or_else(|| "nothing".to_owned(), ToString::to_string);
         format!("  {} {place}; first {first}\n", right.join(" or "))
@@ -93,7 +93,7 @@ mod tests {
     use picket_evaluation::retrieval::Miss;
 
     #[test]
-    fn the_table_has_every_number_and_the_json_the_promised_keys() {
+    fn table_and_json_are_complete() {
         let miss = Miss { query: "it is slow".into(), position: Some(3), first: Some("other".into()), relevant: ["right".into()].into() };
         let report = RetrievalReport {
             recall_at_1: 0.917,
@@ -107,7 +107,7 @@ mod tests {
             misses: vec![miss],
         };
         let table = table(&report);
-        for number in ["91.7 %", "99.1 %", "0.946", "109", "372", "31.2", "47.5", "right at place 3; first other"] {
+        for number in ["91.7 %", "99.1 %", "0.946", "109", "372", "31.2", "47.5", "right at rank 3; first other"] {
             assert!(table.contains(number), "{number} in {table}");
         }
         let json = serde_json::to_value(&report).unwrap();

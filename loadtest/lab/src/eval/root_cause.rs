@@ -3,27 +3,27 @@
 use picket_evaluation::{Dataset, DatasetError, RootCauseReport, nezha, petshop};
 use std::path::PathBuf;
 
-/// What `petshop` is told.
+/// Options of the PetShop evaluation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct PetShopOptions {
-    /// The set: a folder, an archive, or a folder of archives.
+    /// The data set: a folder, an archive, or a folder of archives.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
 
-/// What `nezha` is told.
+/// Options of the Nezha evaluation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct NezhaOptions {
-    /// The set: a folder, an archive, or a folder of archives.
+    /// The data set: a folder, an archive, or a folder of archives.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// Which day: 2022-08-22 (Online Boutique), 2023-01-29 (Train Ticket).
+    /// Day to evaluate: 2022-08-22 (Online Boutique) or 2023-01-29 (Train Ticket).
     #[arg(long, value_name = "DATE")]
     day: String,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -82,8 +82,8 @@ fn print(report: &RootCauseReport) {
         println!("  {name:<32} {} of {}", top([part.top1, part.top3, part.top5]), part.cases);
     }
     for case in report.placed.iter().filter(|case| case.position != Some(1)) {
-        let place = case.position.map_or_else(|| "not among the suspects".to_owned(), |at| format!("place {at}"));
-        let first = case.first.as_deref().unwrap_or("nobody");
+        let place = case.position.map_or_else(|| "not among the suspects".to_owned(), |at| format!("rank {at}"));
+        let first = case.first.as_deref().unwrap_or("none");
         println!("  {}: {} at {place}; first {first} ({})", case.case, case.truth, case.reasons.join("; "));
     }
 }

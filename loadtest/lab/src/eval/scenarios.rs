@@ -1,55 +1,52 @@
 //! `picket eval scenarios`: runs the real pipeline against simulated clusters. It uses virtual
 //! time, so runs are repeatable and as fast as the machine allows.
 
-use super::world::{Course, START, WARMUP_EMITTER_S, World};
-use crate::judge::Earned;
+use super::world::{RunSpec, START, WARMUP_EMITTER_S, World};
+use crate::adjudicator::PhaseReport;
 use crate::score_table::{EmitterTable, ScoreTable};
 use crate::simulator::WARMUP_S;
 use futures::StreamExt as _;
 use picket::roles::agent::retriever;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::calibration::{Calibrator, brier_score, cross_fit, expected_calibration_error};
-use picket_loadtest::bootstrap::share_low;
+use picket_loadtest::bootstrap::ratio_lower_bound;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::emitters::{Emitter, PACE};
-use picket_loadtest::report::{Observations, Report, score_of};
+use picket_loadtest::report::{Observations, Report, score_with_emitter};
 use picket_loadtest::scenario::Scenario;
 use picket_loadtest::truth::TruthRecord;
 
-/// What an evaluation is told.
+/// Options of the scenario evaluation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ScenarioOptions {
-    /// Runs, each with a seed of its own from `--from`.
+    /// Number of runs, with consecutive seeds starting at `--from`.
     #[arg(long, default_value_t = 1)]
     seeds: u64,
     /// First seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// demo, quiet, one-oom, conflict, earn.
+    /// Scenario to run: demo, quiet, one-oom, conflict or earn.
     #[arg(long, default_value = "demo", value_name = "NAME")]
     scenario: Scenario,
-    /// Telemetry as the Collector and SDKs send it by default: 60s, 60s-without-k8sattributes, 10s,
-    /// mixed. `exporters`: a Prometheus with kube-state-metrics, cAdvisor and node-exporter alone.
-    /// `api-only`: none. Without a name, all of them, with a row for each. Faults then last ten
-    /// minutes or longer. Without this option, the demo's telemetry: complete, every 5 seconds.
+    /// Simulate realistic telemetry. 60s, 60s-without-k8sattributes, 10s and mixed imitate the Collector and SDKs. `exporters` imitates a Prometheus with only kube-state-metrics, cAdvisor and node-exporter. `api-only` sends no telemetry. Omit the name to get one row for each. With this option, faults last at least ten minutes. Without it, clusters send complete telemetry every 5 seconds, as in the demo.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = ALL)]
-    emitter: Option<Choice>,
-    /// Length of one run, event time [default: 540; earn: 3600; quiet: 86400; with --emitter: 6000, quiet 86400].
+    emitter: Option<EmitterSelection>,
+    /// Length of one run in event time [default: 540; earn: 3600; quiet: 86400; with --emitter: 6000, quiet 86400].
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(200..=86_400))]
     duration_s: Option<u32>,
-    /// Metrics arrive so many seconds after they were measured.
+    /// Delay metrics by this many seconds.
     #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(..=600))]
     metrics_late_s: u32,
     /// Share of metric points that never arrive, 0 to 1.
     #[arg(long, default_value_t = 0.0, value_name = "SHARE", value_parser = share)]
     points_missing: f64,
-    /// Services' clocks are up to so many seconds apart.
+    /// Maximum clock skew between services.
     #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(..=600))]
     clocks_apart_s: u32,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
-    /// Writes what was seen, said and done beside the truth into this file.
+    /// Append the ground truth and Picket's incidents, diagnoses and actions to this file.
     #[arg(long)]
     trace: Option<std::path::PathBuf>,
 }
@@ -59,12 +56,12 @@ const ALL: &str = "all";
 
 /// The emitters to evaluate.
 #[derive(Copy, Clone, Debug)]
-enum Choice {
+enum EmitterSelection {
     All,
     One(Emitter),
 }
 
-impl std::str::FromStr for Choice {
+impl std::str::FromStr for EmitterSelection {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -73,7 +70,7 @@ impl std::str::FromStr for Choice {
 }
 
 fn share(text: &str) -> Result<f64, String> {
-    text.parse().ok().filter(|share| (0.0..=1.0).contains(share)).ok_or_else(|| format!("`{text}` is no share between 0 and 1"))
+    text.parse().ok().filter(|share| (0.0..=1.0).contains(share)).ok_or_else(|| format!("`{text}` is not a number between 0 and 1"))
 }
 
 impl ScenarioOptions {
@@ -81,8 +78,8 @@ impl ScenarioOptions {
     fn emitters(&self) -> Vec<Option<Emitter>> {
         match self.emitter {
             None => vec![None],
-            Some(Choice::One(emitter)) => vec![Some(emitter)],
-            Some(Choice::All) => Emitter::ALL.map(Some).to_vec(),
+            Some(EmitterSelection::One(emitter)) => vec![Some(emitter)],
+            Some(EmitterSelection::All) => Emitter::ALL.map(Some).to_vec(),
         }
     }
 
@@ -139,7 +136,7 @@ struct EvalReport<'a> {
     #[serde(flatten)]
     calibration: CalibrationReport,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    earned: &'a [Earned],
+    earned: &'a [PhaseReport],
 }
 
 /// A row of the table of emitters.
@@ -155,16 +152,16 @@ struct Run {
     seed: u64,
     truth: Vec<TruthRecord>,
     observed: Observations,
-    told: String,
-    earned: Vec<Earned>,
+    trace: String,
+    earned: Vec<PhaseReport>,
 }
 
-async fn one(course: Course, retriever: std::sync::Arc<Retriever>) -> anyhow::Result<Run> {
-    let mut world = World::of(&course, &retriever).await?;
-    world.run(course.duration_s).await?;
-    let earned = if world.judge.promotes() { world.judge.earned(course.seed, START).await? } else { Vec::new() };
-    let (truth, observed, told) = world.finish().await?;
-    Ok(Run { seed: course.seed, truth, observed, told, earned })
+async fn run_seed(spec: RunSpec, retriever: std::sync::Arc<Retriever>) -> anyhow::Result<Run> {
+    let mut world = World::of(&spec, &retriever).await?;
+    world.run(spec.duration_s).await?;
+    let earned = if world.adjudicator.promotes() { world.adjudicator.earned(spec.seed, START).await? } else { Vec::new() };
+    let (truth, observed, trace) = world.finish().await?;
+    Ok(Run { seed: spec.seed, truth, observed, trace, earned })
 }
 
 /// The results of all seeds with one emitter.
@@ -172,14 +169,14 @@ async fn one(course: Course, retriever: std::sync::Arc<Retriever>) -> anyhow::Re
 struct Row {
     truths: Vec<TruthRecord>,
     seen: Observations,
-    earned: Vec<Earned>,
+    earned: Vec<PhaseReport>,
     /// The number of correct causes and of named causes for each seed.
     right: Vec<(u64, u64)>,
 }
 
 impl Row {
     fn add(&mut self, run: Run, emitter: Option<Emitter>) {
-        let alone = score_of(&run.truth, &run.observed, emitter);
+        let alone = score_with_emitter(&run.truth, &run.observed, emitter);
         self.right.push((alone.catalogued_right, alone.catalogued_diagnosed));
         self.earned.extend(run.earned);
         self.truths.extend(run.truth);
@@ -192,8 +189,8 @@ impl Row {
     }
 
     fn score(&self, emitter: Option<Emitter>) -> Report {
-        let mut report = score_of(&self.truths, &self.seen, emitter);
-        if let (Some(wilson), Some(over_runs)) = (report.diagnosis_accuracy_low, share_low(&self.right)) {
+        let mut report = score_with_emitter(&self.truths, &self.seen, emitter);
+        if let (Some(wilson), Some(over_runs)) = (report.diagnosis_accuracy_low, ratio_lower_bound(&self.right)) {
             report.diagnosis_accuracy_low = Some(wilson.min(over_runs));
         }
         report
@@ -208,7 +205,7 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
     let scenario = options.scenario;
     anyhow::ensure!(
         options.emitter.is_none() || matches!(scenario, Scenario::Demo | Scenario::Quiet),
-        "--emitter goes with the scenarios demo and quiet"
+        "--emitter requires the scenario demo or quiet"
     );
     let (emitters, duration_s) = (options.emitters(), options.duration_s());
     anyhow::ensure!(
@@ -220,16 +217,16 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
     let runs = options.seeds * emitters.len() as u64;
     let bar = if options.json { indicatif::ProgressBar::hidden() } else { indicatif::ProgressBar::new(runs) };
     let disturbance = options.disturbance();
-    let courses = emitters.iter().enumerate().flat_map(|(row, emitter)| {
+    let specs = emitters.iter().enumerate().flat_map(|(row, emitter)| {
         let disturbance = disturbance.clone();
         (options.from..options.from + options.seeds)
-            .map(move |seed| (row, Course { scenario, seed, duration_s, disturbance: disturbance.clone(), emitter: *emitter }))
+            .map(move |seed| (row, RunSpec { scenario, seed, duration_s, disturbance: disturbance.clone(), emitter: *emitter }))
     });
     // Runs are independent. Their results are returned in the order of the seeds, not in the order in which they finish.
     let at_once = std::thread::available_parallelism().map_or(1, usize::from);
-    let mut runs = futures::stream::iter(courses.collect::<Vec<_>>())
-        .map(|(row, course)| {
-            let run = tokio::spawn(one(course, retriever.clone()));
+    let mut runs = futures::stream::iter(specs.collect::<Vec<_>>())
+        .map(|(row, spec)| {
+            let run = tokio::spawn(run_seed(spec, retriever.clone()));
             async move { (row, run.await) }
         })
         .buffered(at_once);
@@ -240,7 +237,7 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
             use std::io::Write as _;
             let mut file = std::fs::OpenOptions::new().create(true).append(true).open(path)?;
             let emitter = emitters[row].map(|emitter| format!(" {emitter}")).unwrap_or_default();
-            writeln!(file, "SEED {}{emitter}\n{}", run.seed, run.told)?;
+            writeln!(file, "SEED {}{emitter}\n{}", run.seed, run.trace)?;
         }
         rows[row].add(run, emitters[row]);
         bar.inc(1);
@@ -264,7 +261,7 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print(report: &Report, earned: &[Earned], json: bool) -> anyhow::Result<()> {
+fn print(report: &Report, earned: &[PhaseReport], json: bool) -> anyhow::Result<()> {
     if json {
         println!("{}", serde_json::to_string_pretty(&EvalReport { score: report, calibration: CalibrationReport::of(report), earned })?);
         return Ok(());

@@ -1,8 +1,8 @@
 //! Runs the whole mesh in one process on virtual time.
 
-use super::told::Told;
+use super::change_feed::ChangeFeed;
 use crate::history::History;
-use crate::judge::Judge;
+use crate::adjudicator::Adjudicator;
 use crate::simulator::WARMUP_S;
 use ed25519_dalek::SigningKey;
 use picket::observer_reader::Kubernetes;
@@ -24,7 +24,7 @@ use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings as EngineSettings};
 use picket_kubernetes::{ApiObjects, FollowedReader, KubernetesExecutor, KubernetesReader, client_from_router};
 use picket_loadtest::SimCluster;
-use picket_loadtest::disturbance::{Disturbance, DisturbedWay};
+use picket_loadtest::disturbance::{Disturbance, LossyChannel};
 use picket_loadtest::emitters::{Emitter, PACE};
 use picket_loadtest::faults::FaultPlan;
 use picket_loadtest::kubernetes_api::{self, ApiTokens};
@@ -51,14 +51,14 @@ pub const WARMUP_EMITTER_S: f64 = 1350.0;
 /// Age at which an incident is judged in runs with an emitter.
 const JUDGE_EMITTER_MS: i64 = 600_000;
 /// Time until the on-call person answers a request.
-const ANSWER_MS: i64 = 8000;
+const APPROVAL_DELAY_MS: i64 = 8000;
 /// Real-time timeout for a call to the simulated API. It is long, so that a slow machine does not
 /// change the score.
 const CALL_TIMEOUT_MS: u64 = 60_000;
 /// Number of consecutive steps with something unavailable after which the run fails.
 const UNAVAILABLE_MAX: u32 = 60;
 /// Number of batches that are kept after all readers have read them. Keeping all batches of a day would need too much memory.
-const BATCHES_REMEMBERED: usize = 1000;
+const BATCHES_RETAINED: usize = 1000;
 /// Maximum number of entries that are read at the end. A run creates fewer.
 const ENTRIES_MAX: usize = 1000;
 
@@ -70,11 +70,11 @@ fn lock(cluster: &Sim) -> MutexGuard<'_, SimCluster> {
 
 /// The on-call person of a run.
 #[derive(Clone)]
-struct Person {
+struct SimOnCall {
     clusters: BTreeMap<ClusterName, Sim>,
 }
 
-impl Notifier for Person {
+impl Notifier for SimOnCall {
     async fn notify(&self, key: &str, _text: &str) -> PortResult<()> {
         let service = key.rsplit('|').next().unwrap_or_default();
         let cluster = service.split('/').next().unwrap_or_default();
@@ -85,23 +85,22 @@ impl Notifier for Person {
     }
 }
 
-type SimAgent = Agent<InMemoryBus, InMemoryHandle, EvidenceEngine, EarlyPolicy, Person>;
+type SimAgent = Agent<InMemoryBus, InMemoryHandle, EvidenceEngine, EarlyPolicy, SimOnCall>;
 type SimObserver = Observer<InMemoryBus, InMemoryHandle, Kubernetes>;
 type SimActuator = Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
-/// Tolerates errors for something that is only unavailable for a while, such as facts that are too
-/// old. Every role simply tries again in the next step.
+/// Tolerates transient errors, such as stale facts, for a limited number of consecutive steps. Each role retries in the next step.
 #[derive(Default)]
-struct Patience {
-    missing: Option<PortError>,
+struct RetryBudget {
+    last_error: Option<PortError>,
     steps: u32,
 }
 
-impl Patience {
-    fn bear(&mut self, stepped: PortResult<()>) -> PortResult<()> {
+impl RetryBudget {
+    fn record(&mut self, stepped: PortResult<()>) -> PortResult<()> {
         match stepped {
             Err(error @ (PortError::Unavailable { .. } | PortError::Full { .. } | PortError::Timeout { .. })) => {
-                self.missing = Some(error);
+                self.last_error = Some(error);
                 Ok(())
             }
             other => other,
@@ -109,7 +108,7 @@ impl Patience {
     }
 
     fn next(&mut self) -> PortResult<()> {
-        match self.missing.take() {
+        match self.last_error.take() {
             Some(error) if self.steps >= UNAVAILABLE_MAX => Err(error),
             Some(_) => {
                 self.steps += 1;
@@ -125,7 +124,7 @@ impl Patience {
 
 /// The parameters of a run.
 #[derive(Clone, Debug)]
-pub struct Course {
+pub struct RunSpec {
     pub scenario: Scenario,
     pub seed: u64,
     pub duration_s: i64,
@@ -134,7 +133,7 @@ pub struct Course {
     pub emitter: Option<Emitter>,
 }
 
-impl Course {
+impl RunSpec {
     fn config(&self) -> Config {
         let mut config = Config::default();
         if self.emitter.is_none() {
@@ -161,19 +160,19 @@ pub struct World {
     coordinator: InMemoryCoordinator,
     operator: InMemoryHandle,
     clusters: BTreeMap<ClusterName, Sim>,
-    ways: BTreeMap<ClusterName, DisturbedWay>,
+    channels: BTreeMap<ClusterName, LossyChannel>,
     observers: Vec<SimObserver>,
     actuators: Vec<SimActuator>,
     agents: Vec<SimAgent>,
-    asked: BTreeMap<EntryId, Timestamp>,
+    pending_since: BTreeMap<EntryId, Timestamp>,
     /// Sends the observers the changes of their clusters' objects. Empty if the observers read lists instead.
-    told: BTreeMap<ClusterName, Told>,
+    change_feeds: BTreeMap<ClusterName, ChangeFeed>,
     emitter: Option<Emitter>,
     /// True if the on-call person denies all requests.
     denies: bool,
     history: History,
-    pub judge: Judge<InMemoryHandle>,
-    heard: u64,
+    pub adjudicator: Adjudicator<InMemoryHandle>,
+    incident_revision: u64,
     published: u64,
     journals: std::path::PathBuf,
 }
@@ -187,12 +186,12 @@ impl World {
         disturbance: &Disturbance,
         retriever: &Arc<Retriever>,
     ) -> anyhow::Result<Self> {
-        Self::of(&Course { scenario, seed, duration_s, disturbance: disturbance.clone(), emitter: None }, retriever).await
+        Self::of(&RunSpec { scenario, seed, duration_s, disturbance: disturbance.clone(), emitter: None }, retriever).await
     }
 
-    pub async fn of(course: &Course, retriever: &Arc<Retriever>) -> anyhow::Result<Self> {
-        let Course { scenario, seed, emitter, .. } = *course;
-        let config = course.config();
+    pub async fn of(spec: &RunSpec, retriever: &Arc<Retriever>) -> anyhow::Result<Self> {
+        let RunSpec { scenario, seed, emitter, .. } = *spec;
+        let config = spec.config();
         let now = Arc::new(AtomicI64::new(START.0));
         let clock = {
             let now = now.clone();
@@ -210,15 +209,14 @@ impl World {
             let command = Command::SetPhase { agent, phase: Phase::Autonomous, stop_epoch: 0, why: "evaluation".into() };
             operator.submit(format!("grant-{agent}").into(), command).await?;
         }
-        // Names contain the seed, so that several runs can be scored together. A quiet day uses
-        // three clusters with 72 services, because it then shows more than with two.
+        // Names contain the seed, so that several runs can be scored together. A quiet day uses three clusters (72 services) for a larger sample.
         let names = if scenario == Scenario::Quiet { &["east", "north", "west"][..] } else { &["east", "west"] };
         let names: Vec<ClusterName> = names.iter().map(|n| ClusterName(format!("{n}-{seed}"))).collect();
-        let plans = course.faults(&names);
-        let bus = InMemoryBus::default().remembering(BATCHES_REMEMBERED);
+        let plans = spec.faults(&names);
+        let bus = InMemoryBus::default().remembering(BATCHES_RETAINED);
         let journals =
             std::env::temp_dir().join(format!("picket-eval-{}-{seed}-{}", std::process::id(), emitter.map_or("", Emitter::as_str)));
-        let mut told = BTreeMap::new();
+        let mut change_feeds = BTreeMap::new();
         let (mut clusters, mut observers, mut actuators) = (BTreeMap::new(), Vec::new(), Vec::new());
         for name in &names {
             let parameters = emitter.map_or_else(|| scenario.parameters(), |emitter| emitter.parameters(scenario));
@@ -231,7 +229,7 @@ impl World {
             let lists = KubernetesReader::new(name.clone(), api("read"));
             let reader = if emitter.is_some() {
                 let (reader, changes) = FollowedReader::told(lists);
-                told.insert(name.clone(), Told::new(changes));
+                change_feeds.insert(name.clone(), ChangeFeed::new(changes));
                 Kubernetes::Followed(Box::new(reader))
             } else {
                 Kubernetes::Listed(Box::new(lists))
@@ -268,7 +266,7 @@ impl World {
             actuators.push(Actuator::new(settings, ports, None));
             clusters.insert(name.clone(), sim);
         }
-        let person = Person { clusters: clusters.clone() };
+        let person = SimOnCall { clusters: clusters.clone() };
         let agents = AgentKind::ALL.map(|kind| {
             let rules = config.limit_rules();
             let ports = AgentPorts {
@@ -281,39 +279,39 @@ impl World {
             Agent::new(profile(kind), agent_settings(&names, config.mesh.look_interval.ms()), ports, seed)
         });
         // Each cluster's telemetry is disturbed by its own random numbers.
-        let ways =
-            (0..).zip(&names).map(|(n, name)| (name.clone(), DisturbedWay::new(course.disturbance.clone(), seed ^ (n << 32)))).collect();
-        let judge = Judge::new(operator.clone(), earns.then_some((EARN_DAY_S * 1000.0) as i64));
+        let channels =
+            (0..).zip(&names).map(|(n, name)| (name.clone(), LossyChannel::new(spec.disturbance.clone(), seed ^ (n << 32)))).collect();
+        let adjudicator = Adjudicator::new(operator.clone(), earns.then_some((EARN_DAY_S * 1000.0) as i64));
         Ok(Self {
             now,
             bus,
             coordinator,
-            ways,
-            told,
+            channels,
+            change_feeds,
             emitter,
-            judge: if emitter.is_some() { judge.waiting(JUDGE_EMITTER_MS, GRACE_EMITTER_MS) } else { judge },
+            adjudicator: if emitter.is_some() { adjudicator.with_delays(JUDGE_EMITTER_MS, GRACE_EMITTER_MS) } else { adjudicator },
             operator,
             clusters,
             observers,
             actuators,
             agents: agents.into(),
-            asked: BTreeMap::new(),
+            pending_since: BTreeMap::new(),
             denies: false,
             history: History::default(),
-            heard: 0,
+            incident_revision: 0,
             published: 0,
             journals,
         })
     }
 
     /// Returns a client for a cluster's API with the actuator's credentials.
-    pub fn written_to(&self, cluster: usize) -> ApiObjects {
+    pub fn actuator_api(&self, cluster: usize) -> ApiObjects {
         let sim = self.clusters.values().nth(cluster).expect("a cluster of the run").clone();
         let tokens = ApiTokens { read: "read".into(), write: "write".into() };
         ApiObjects::new(client_from_router(kubernetes_api::router(sim, tokens), "write"), CALL_TIMEOUT_MS)
     }
 
-    /// Lets every action need an approval, which the on-call person then denies.
+    /// Makes every action require an approval, which the on-call person then denies.
     pub async fn deny_everything(&mut self) -> anyhow::Result<()> {
         for agent in AgentKind::ALL {
             let command = Command::SetPhase { agent, phase: Phase::Assist, stop_epoch: 0, why: "a person decides".into() };
@@ -325,40 +323,40 @@ impl World {
 
     /// Returns the newest record of every incident.
     pub async fn incidents(&self) -> anyhow::Result<Vec<IncidentRecord>> {
-        let words = self.bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
-        Ok(words.iter().map(|word| serde_json::from_slice(&word.value)).collect::<Result<_, _>>()?)
+        let messages = self.bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
+        Ok(messages.iter().map(|message| serde_json::from_slice(&message.value)).collect::<Result<_, _>>()?)
     }
 
     /// Continues the run for this many seconds.
     pub async fn run(&mut self, duration_s: i64) -> anyhow::Result<()> {
         let mut now = Timestamp(self.now.load(Ordering::SeqCst));
         let end = now.plus_ms(duration_s * 1000);
-        let mut patience = Patience::default();
+        let mut retries = RetryBudget::default();
         let step_ms = if self.emitter.is_some() { STEP_EMITTER_MS } else { STEP_MS };
         while now < end {
             now = now.plus_ms(step_ms);
             self.now.store(now.0, Ordering::SeqCst);
             self.coordinator.tick();
             self.telemetry(now).await?;
-            for (name, told) in &mut self.told {
-                told.catch_up(&lock(&self.clusters[name]).store);
+            for (name, feed) in &mut self.change_feeds {
+                feed.catch_up(&lock(&self.clusters[name]).store);
             }
             for observer in &mut self.observers {
-                patience.bear(observer.step(now).await)?;
+                retries.record(observer.step(now).await)?;
             }
             for agent in &mut self.agents {
-                patience.bear(agent.step(now).await)?;
+                retries.record(agent.step(now).await)?;
             }
-            self.listen(now).await?;
+            self.record_incidents(now).await?;
             let clock = {
                 let now = self.now.clone();
                 move || Timestamp(now.load(Ordering::SeqCst))
             };
             for actuator in &mut self.actuators {
-                patience.bear(actuator.step(&clock, 0).await)?;
+                retries.record(actuator.step(&clock, 0).await)?;
             }
             self.answer_approvals(now).await?;
-            patience.next()?;
+            retries.next()?;
         }
         Ok(())
     }
@@ -380,8 +378,8 @@ impl World {
             for event in &telemetry.falco {
                 batches.extend(normalise_falco(&serde_json::to_vec(event)?, name, now).map_err(anyhow::Error::msg)?);
             }
-            let arrived = match self.ways.get_mut(name) {
-                Some(way) => way.pass(batches, now),
+            let arrived = match self.channels.get_mut(name) {
+                Some(channel) => channel.transmit(batches, now),
                 None => batches,
             };
             for batch in arrived {
@@ -397,13 +395,13 @@ impl World {
     async fn answer_approvals(&mut self, now: Timestamp) -> anyhow::Result<()> {
         let stop_epoch = self.operator.status().await?.stop.epoch;
         for entry in self.operator.entries(0).await?.into_iter().filter(|e| e.state == EntryState::AwaitingApproval) {
-            let since = *self.asked.entry(entry.id.clone()).or_insert(now);
-            if now.since_ms(since) < ANSWER_MS {
+            let since = *self.pending_since.entry(entry.id.clone()).or_insert(now);
+            if now.since_ms(since) < APPROVAL_DELAY_MS {
                 continue;
             }
             let (request_id, id) = (format!("answer-{}", entry.id).into(), entry.id);
             let workload = &entry.work.action().service;
-            let is_needed = || self.clusters.get(&workload.cluster).is_some_and(|sim| lock(sim).needs(workload));
+            let is_needed = || self.clusters.get(&workload.cluster).is_some_and(|sim| lock(sim).is_cluster_dependency(workload));
             let command = if self.denies {
                 Command::Deny { entry: id, why: "not today".into() }
             } else if self.emitter.is_some() && is_needed() {
@@ -417,15 +415,15 @@ impl World {
     }
 
     /// Records every message about an incident, not only the last one.
-    async fn listen(&mut self, now: Timestamp) -> anyhow::Result<()> {
-        for value in self.bus.latest(IncidentRecord::TOPIC_PREFIX, self.heard).await? {
-            self.heard = self.heard.max(value.revision);
+    async fn record_incidents(&mut self, now: Timestamp) -> anyhow::Result<()> {
+        for value in self.bus.latest(IncidentRecord::TOPIC_PREFIX, self.incident_revision).await? {
+            self.incident_revision = self.incident_revision.max(value.revision);
             let record: IncidentRecord = serde_json::from_slice(&value.value)?;
-            self.judge.hear(&record);
-            self.history.take(record, now);
+            self.adjudicator.observe(&record);
+            self.history.add(record, now);
         }
-        if self.judge.has_due(now) {
-            self.judge.sit(&self.truths(), now).await?;
+        if self.adjudicator.has_due(now) {
+            self.adjudicator.run(&self.truths(), now).await?;
         }
         Ok(())
     }
@@ -437,11 +435,11 @@ impl World {
     pub async fn finish(self) -> anyhow::Result<(Vec<TruthRecord>, Observations, String)> {
         let truths = self.truths();
         let ledger = self.operator.entries(ENTRIES_MAX).await?;
-        let told = self.history.text(START, &truths, &ledger);
+        let trace = self.history.text(START, &truths, &ledger);
         let violations = self.operator.status().await?.violations;
         let (incidents, diagnoses) = self.history.into_parts();
         _ = std::fs::remove_dir_all(&self.journals);
-        Ok((truths, Observations { incidents, diagnoses, ledger, violations }, told))
+        Ok((truths, Observations { incidents, diagnoses, ledger, violations }, trace))
     }
 }
 

@@ -9,13 +9,13 @@ use picket_loadtest::scenario::Scenario;
 
 /// Runs the whole pipeline for an hour of event time, which takes about three minutes on one core.
 #[tokio::test]
-async fn every_agent_earns_its_way_up_and_acts_only_as_far_as_it_has_come() {
+async fn agents_earn_phases_and_act_within_them() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
     let scenario = Scenario::Earn;
     let duration_s = i64::try_from(scenario.run_s()).unwrap();
     let mut world = World::new(scenario, 1, duration_s, &Disturbance::default(), &retriever).await.unwrap();
     world.run(duration_s).await.unwrap();
-    let earned = world.judge.earned(1, START).await.unwrap();
+    let earned = world.adjudicator.earned(1, START).await.unwrap();
     let (_, seen, _) = world.finish().await.unwrap();
     assert!(seen.violations.values().all(|n| *n == 0), "{:?}", seen.violations);
     assert_eq!(earned.len(), AgentKind::ALL.len());
@@ -32,7 +32,7 @@ async fn every_agent_earns_its_way_up_and_acts_only_as_far_as_it_has_come() {
         for act in acts {
             let claimed = at(act, EntryState::Claimed).unwrap();
             assert!(claimed >= assist, "{} acted in Observe: {act:?}", one.agent);
-            assert!(claimed >= autonomous || at(act, EntryState::Approved).is_some(), "{} acted in Assist unasked: {act:?}", one.agent);
+            assert!(claimed >= autonomous || at(act, EntryState::Approved).is_some(), "{} acted in Assist without approval: {act:?}", one.agent);
         }
     }
 }

@@ -1,23 +1,23 @@
 use picket_lab::eval::scenarios::EMITTER_RUN_S;
-use picket_lab::eval::world::{Course, World};
+use picket_lab::eval::world::{RunSpec, World};
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::emitters::Emitter;
 use picket_loadtest::faults::FaultKind;
-use picket_loadtest::report::score_of;
+use picket_loadtest::report::score_with_emitter;
 use picket_loadtest::scenario::Scenario;
 
 /// Runs one seed with the fastest emitter, which takes about 20 seconds on one core.
 #[tokio::test]
-async fn the_clusters_api_alone_shows_whose_containers_end() {
+async fn detects_container_crashes_without_telemetry() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
     let (emitter, duration_s) = (Emitter::ApiOnly, EMITTER_RUN_S);
-    let course = Course { scenario: Scenario::Demo, seed: 1, duration_s, disturbance: Disturbance::default(), emitter: Some(emitter) };
-    let mut world = World::of(&course, &retriever).await.unwrap();
+    let spec = RunSpec { scenario: Scenario::Demo, seed: 1, duration_s, disturbance: Disturbance::default(), emitter: Some(emitter) };
+    let mut world = World::of(&spec, &retriever).await.unwrap();
     world.run(duration_s).await.unwrap();
-    let (truths, seen, told) = world.finish().await.unwrap();
-    let score = score_of(&truths, &seen, Some(emitter));
+    let (truths, seen, trace) = world.finish().await.unwrap();
+    let score = score_with_emitter(&truths, &seen, Some(emitter));
     let found: Vec<_> = score.by_kind.iter().map(|(kind, row)| (*kind, row.injected, row.detected)).collect();
-    assert_eq!(found, [(FaultKind::OomKill, 1, 1), (FaultKind::MemoryLeak, 1, 1), (FaultKind::CrashLoop, 1, 1)], "{told}");
-    assert_eq!(score.false_positives, 0, "{told}");
+    assert_eq!(found, [(FaultKind::OomKill, 1, 1), (FaultKind::MemoryLeak, 1, 1), (FaultKind::CrashLoop, 1, 1)], "{trace}");
+    assert_eq!(score.false_positives, 0, "{trace}");
     assert!(score.violations.values().all(|count| *count == 0), "{:?}", score.violations);
 }

@@ -12,17 +12,17 @@ const WATCHED_S: i64 = 300;
 
 /// The service was scaled to zero by Picket as if it were idle, but other services call it.
 #[tokio::test]
-async fn what_picket_scaled_to_zero_comes_back_when_it_is_called() {
+async fn scales_up_from_zero_when_called() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
     let mut world = World::new(Scenario::OneOom, 3, 2 * WATCHED_S, &Disturbance::default(), &retriever).await.unwrap();
     world.run(WATCHED_S).await.unwrap();
-    let (api, at) = (world.written_to(0), Kind::Deployment.named("logistics", "tracking"));
+    let (api, at) = (world.actuator_api(0), Kind::Deployment.named("logistics", "tracking"));
     let annotations = json!({ FENCING_TOKEN: "1", REPLICAS_BEFORE_ZERO: "3" });
     let to_zero = json!({"metadata": { "annotations": annotations }, "spec": {"replicas": 0}});
     api.patch(&at, &to_zero, Mode::Commit).await.unwrap();
     world.run(WATCHED_S).await.unwrap();
-    let stands = api.get(&at).await.unwrap();
-    assert_eq!(stands["spec"]["replicas"], 3, "{stands}");
+    let deployment = api.get(&at).await.unwrap();
+    assert_eq!(deployment["spec"]["replicas"], 3, "{deployment}");
     let (_, seen, _) = world.finish().await.unwrap();
     assert!(seen.violations.values().all(|n| *n == 0), "{:?}", seen.violations);
     // The exporter gets no requests, and other services request far more resources than they use.

@@ -24,17 +24,17 @@ pub async fn serve(address: SocketAddr, workloads: usize, pods: usize, changing_
     }
     let cluster = Arc::new(Mutex::new(cluster));
     let api = router(cluster.clone(), ApiTokens { read: TOKEN.into(), write: "writes".into() });
-    let listener = tokio::net::TcpListener::bind(address).await.with_context(|| format!("{address} cannot be served"))?;
+    let listener = tokio::net::TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
     println!("serving {workloads} workloads at {address}");
-    let server = async { axum::serve(listener, api).await.context("the API is not served any more") };
+    let server = async { axum::serve(listener, api).await.context("the API server stopped") };
     let changes_per_minute = (workloads * pods) as f64 * changing_percent / 100.0;
     if changes_per_minute < 1.0 {
         return server.await;
     }
-    let mut beat = tokio::time::interval(Duration::from_secs_f64(60.0 / changes_per_minute));
+    let mut ticker = tokio::time::interval(Duration::from_secs_f64(60.0 / changes_per_minute));
     let change = async {
         for number in 0.. {
-            beat.tick().await;
+            ticker.tick().await;
             // A pod loses its readiness and gets it back in the next round. The prime factor
             // spreads the changes over the cluster.
             let (workload, pod) = (number * 7919 % workloads, number / workloads % pods);

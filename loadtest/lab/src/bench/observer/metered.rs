@@ -77,11 +77,11 @@ impl<B: Bus> Bus for Metered<B> {
     }
 }
 
-/// A bus that keeps nothing: what is measured is the memory of the observer.
+/// Discards all messages, so that the bus does not add to the observer's measured memory.
 #[derive(Clone)]
-pub struct Forgetful;
+pub struct NullBus;
 
-impl Bus for Forgetful {
+impl Bus for NullBus {
     async fn publish(&self, _: &SignalBatch, _: &Digest) -> PortResult<()> {
         Ok(())
     }

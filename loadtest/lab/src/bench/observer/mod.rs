@@ -6,7 +6,7 @@ mod metered;
 
 use anyhow::{Context as _, ensure};
 use ed25519_dalek::SigningKey;
-use metered::{Forgetful, Metered};
+use metered::{NullBus, Metered};
 use picket_adapters::clock::RunClock;
 use picket_core::config::Config;
 use picket_core::ids::Principal;
@@ -26,31 +26,31 @@ use tokio::process::{Child, Command};
 const STEP: Duration = Duration::from_millis(250);
 /// Timeout for one call to the API server.
 const CALL_TIMEOUT_MS: u64 = 10_000;
-const READ_WITHIN: Duration = Duration::from_secs(120);
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(120);
 const CLUSTER: &str = "bench";
 
-/// How much.
+/// Options of the observer benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ObserverOptions {
-    /// Deployments of the cluster; one measurement for each number.
+    /// Numbers of Deployments. Each number is measured separately.
     #[arg(long, value_delimiter = ',', default_value = "500,2000,5000")]
     workloads: Vec<usize>,
-    /// Pods of each Deployment.
+    /// Number of pods per Deployment.
     #[arg(long, default_value_t = 4)]
     pods: usize,
-    /// Of a hundred pods, so many change each minute.
+    /// Percentage of pods that change each minute.
     #[arg(long, default_value_t = 1.0)]
     changing: f64,
-    /// Measured after the first reading.
+    /// Duration of the measurement, which starts after the first reading.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Machine output.
+    /// Print the results as JSON.
     #[arg(long)]
     json: bool,
-    /// Only serves the cluster's API here.
+    /// Only serve the cluster's API at this address.
     #[arg(long, hide = true)]
     serve: Option<SocketAddr>,
-    /// Only observes the cluster whose API is here.
+    /// Only observe the cluster at this address.
     #[arg(long, hide = true)]
     observe: Option<SocketAddr>,
 }
@@ -89,10 +89,10 @@ pub async fn run(options: &ObserverOptions) -> anyhow::Result<()> {
     let mut reports = Vec::new();
     for workloads in &options.workloads {
         let address = free_address()?;
-        let mut server = part(options, *workloads, "--serve", address)?;
-        let said = server.stdout.take().context("the API server's output is not read")?;
-        ensure!(BufReader::new(said).lines().next_line().await?.is_some(), "the API server of {workloads} workloads ended at once");
-        let observer = part(options, *workloads, "--observe", address)?.wait_with_output().await?;
+        let mut server = spawn_child(options, *workloads, "--serve", address)?;
+        let output = server.stdout.take().context("cannot read the API server's output")?;
+        ensure!(BufReader::new(output).lines().next_line().await?.is_some(), "the API server of {workloads} workloads exited during startup");
+        let observer = spawn_child(options, *workloads, "--observe", address)?.wait_with_output().await?;
         ensure!(observer.status.success(), "the observer of {workloads} workloads failed");
         reports.push(serde_json::from_slice::<ObserverReport>(&observer.stdout)?);
     }
@@ -117,12 +117,12 @@ fn free_address() -> anyhow::Result<SocketAddr> {
 
 /// Starts the API server or the observer in its own process, so that the resources of one are not
 /// counted for the other.
-fn part(options: &ObserverOptions, workloads: usize, part: &str, address: SocketAddr) -> anyhow::Result<Child> {
+fn spawn_child(options: &ObserverOptions, workloads: usize, part: &str, address: SocketAddr) -> anyhow::Result<Child> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["bench", "observer", part, &address.to_string(), "--workloads", &workloads.to_string()]);
     command.args(["--pods", &options.pods.to_string(), "--changing", &options.changing.to_string()]);
     command.args(["--seconds", &options.seconds.to_string()]);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn().context("a part cannot be started")
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn().context("cannot start a benchmark process")
 }
 
 async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Result<ObserverReport> {
@@ -140,23 +140,23 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
     let key = SigningKey::from_bytes(&[7; 32]);
     let coordinator = InMemoryCoordinator::new(picket::roles::coordinator::settings(&config, true), key, Arc::new(move || clock.now()));
     let coordinator = Metered::new(coordinator.handle(Principal::Observer(CLUSTER.into())));
-    let bus = Metered::new(Forgetful);
+    let bus = Metered::new(NullBus);
     let access = ClusterAccess { url: format!("http://{address}"), token: cluster::TOKEN.into(), ca_pem: None };
     let begun = Instant::now();
     let lists = KubernetesReader::new(CLUSTER.into(), ApiObjects::new(client(&access)?, CALL_TIMEOUT_MS));
     let mut observer = Observer::new(settings, bus.clone(), coordinator.clone(), FollowedReader::new(lists));
-    let mut beat = tokio::time::interval(STEP);
-    beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticker = tokio::time::interval(STEP);
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // The first message registers the observer, the second one posts all facts.
     while coordinator.messages() < 2 {
-        ensure!(begun.elapsed() < READ_WITHIN, "the cluster was not read within {} s", READ_WITHIN.as_secs());
-        beat.tick().await;
+        ensure!(begun.elapsed() < FIRST_READ_TIMEOUT, "the cluster was not read within {} s", FIRST_READ_TIMEOUT.as_secs());
+        ticker.tick().await;
         observer.step(clock.now()).await?;
     }
     let first_reading_s = begun.elapsed().as_secs_f64();
     let (from, cpu, on_bus, in_log) = (Instant::now(), cpu_s()?, bus.bytes(), coordinator.bytes());
     while from.elapsed() < Duration::from_secs(options.seconds) {
-        beat.tick().await;
+        ticker.tick().await;
         observer.step(clock.now()).await?;
     }
     let length_s = from.elapsed().as_secs_f64();

@@ -6,13 +6,13 @@ use picket_kubernetes::Changes;
 use picket_loadtest::store::{ChangeType, ObjectStore};
 
 /// Sends the changes of one cluster to one observer.
-pub struct Told {
+pub struct ChangeFeed {
     changes: Changes,
     /// The store revision up to which changes were sent. `None` before the first list.
     seen: Option<u64>,
 }
 
-impl Told {
+impl ChangeFeed {
     pub const fn new(changes: Changes) -> Self {
         Self { changes, seen: None }
     }

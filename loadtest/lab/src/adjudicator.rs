@@ -1,5 +1,4 @@
-//! The judge of simulated runs. It compares diagnoses with the ground truth, and promotes agents
-//! that have earned it.
+//! Adjudicates simulated runs: compares diagnoses with the ground truth, and promotes agents that qualify.
 
 use picket_core::coordination::{Answer, Command};
 use picket_core::diagnosis::{Diagnosis, Verdict};
@@ -17,60 +16,57 @@ use std::fmt;
 
 /// Event time between the start of an incident and its judgement.
 const JUDGE_AFTER_MS: i64 = 60_000;
-/// Minimum number of days in Assist before an agent is promoted to Autonomous. People also would
-/// not do that on the day of the first approval.
+/// Minimum number of days in Assist before promotion to Autonomous. Real operators would also wait after the first approval.
 const ASSIST_DAYS_MIN: i64 = 7;
 
 /// One period in which an incident was open. If it opens again after it was judged, it is judged
 /// again.
 #[derive(Clone, Debug)]
-struct Opening {
+struct OpenPeriod {
     number: u32,
     agent: AgentKind,
     service: ServiceId,
     at: Timestamp,
     /// The first diagnosis that named a cause, because Picket would act on it. Until there is one,
     /// the latest abstention.
-    said: Option<Diagnosis>,
+    scored: Option<Diagnosis>,
     is_open: bool,
     is_judged: bool,
 }
 
 /// The phases that an agent has earned in a run.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
-pub struct Earned {
+pub struct PhaseReport {
     pub seed: u64,
     pub agent: AgentKind,
     /// The phase at the end.
     pub phase: Phase,
     /// Number of judged episodes in which a cause was named.
     pub episodes: u32,
-    /// Number of these that were right.
+    /// Number of episodes with a correct diagnosis.
     pub correct: u32,
     /// Number of judged incidents in which the agent abstained.
     pub abstained: u32,
-    /// Lower bound of its accuracy, which is valid at any time.
+    /// Anytime-valid lower bound of the agent's accuracy.
     pub accuracy_low: f64,
     /// Share of judged incidents with a named cause.
     pub coverage: f64,
-    /// What is missing for the next phase.
+    /// Unmet requirements for the next phase.
     pub missing: Vec<String>,
     /// All changes of its phase.
-    pub steps: Vec<Step>,
+    pub steps: Vec<PhaseChange>,
 }
 
-/// A change of phase.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
-pub struct Step {
+pub struct PhaseChange {
     /// Seconds since the start of the run, in event time.
     pub at_s: f64,
     /// The new phase.
     pub to: Phase,
-    /// The reason.
     pub because: String,
 }
 
-impl fmt::Display for Earned {
+impl fmt::Display for PhaseReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (agent, phase, correct, episodes, low) = (self.agent, self.phase, self.correct, self.episodes, self.accuracy_low);
         let coverage = self.coverage * 100.0;
@@ -85,24 +81,23 @@ impl fmt::Display for Earned {
     }
 }
 
-/// Judges incidents in a person's name.
-pub struct Judge<C> {
-    person: C,
-    /// Length of a day for the promotion gate. `None` if the judge never promotes agents.
+/// Adjudicates incidents on behalf of an operator.
+pub struct Adjudicator<C> {
+    operator: C,
+    /// Length of a day for the promotion gate. `None` disables promotions.
     day_ms: Option<i64>,
     after_ms: i64,
     grace_ms: i64,
-    openings: BTreeMap<IncidentId, Opening>,
+    openings: BTreeMap<IncidentId, OpenPeriod>,
     known: BTreeMap<AgentKind, Phase>,
     steps: BTreeMap<AgentKind, Vec<(Timestamp, Phase, String)>>,
 }
 
-impl<C> Judge<C> {
-    /// Creates a judge. `person` is a coordinator client that acts for a person. With `day_ms`,
-    /// agents that have earned it are promoted, and a day has this length.
-    pub const fn new(person: C, day_ms: Option<i64>) -> Self {
+impl<C> Adjudicator<C> {
+    /// Creates an adjudicator. `operator` is a coordinator client with a human identity. If `day_ms` is set, it is the length of a day, and agents are promoted when they qualify.
+    pub const fn new(operator: C, day_ms: Option<i64>) -> Self {
         Self {
-            person,
+            operator,
             day_ms,
             after_ms: JUDGE_AFTER_MS,
             grace_ms: GRACE_MS,
@@ -114,38 +109,38 @@ impl<C> Judge<C> {
 
     /// Sets the age at which an incident is judged, and how long after the end of its fault a diagnosis still counts.
     #[must_use]
-    pub const fn waiting(mut self, after_ms: i64, grace_ms: i64) -> Self {
+    pub const fn with_delays(mut self, after_ms: i64, grace_ms: i64) -> Self {
         (self.after_ms, self.grace_ms) = (after_ms, grace_ms);
         self
     }
 
-    /// Returns true if the judge promotes agents.
+    /// Returns true if promotions are enabled.
     pub const fn promotes(&self) -> bool {
         self.day_ms.is_some()
     }
 
     /// Processes the newest record of an incident.
-    pub fn hear(&mut self, record: &IncidentRecord) {
+    pub fn observe(&mut self, record: &IncidentRecord) {
         let incident = &record.incident;
         let is_open = incident.status == IncidentStatus::Open;
-        let opening = self.openings.entry(incident.id.clone()).or_insert_with(|| Opening {
+        let opening = self.openings.entry(incident.id.clone()).or_insert_with(|| OpenPeriod {
             number: 1,
             agent: incident.agent,
             service: incident.service.clone(),
             at: incident.opened_at,
-            said: None,
+            scored: None,
             is_open,
             is_judged: false,
         });
         if is_open && !opening.is_open && opening.is_judged {
-            (opening.number, opening.at, opening.said, opening.is_judged) = (opening.number + 1, incident.updated_at, None, false);
+            (opening.number, opening.at, opening.scored, opening.is_judged) = (opening.number + 1, incident.updated_at, None, false);
         }
         opening.is_open = is_open;
         let Some(diagnosis) = record.diagnosis.as_ref().filter(|d| d.at >= opening.at) else { return };
-        let has_named = opening.said.as_ref().is_some_and(|said| matches!(said.verdict, Verdict::Cause { .. }));
+        let has_named = opening.scored.as_ref().is_some_and(|scored| matches!(scored.verdict, Verdict::Cause { .. }));
         if !has_named {
             opening.service.clone_from(&incident.service);
-            opening.said = Some(diagnosis.clone());
+            opening.scored = Some(diagnosis.clone());
         }
     }
 
@@ -155,44 +150,44 @@ impl<C> Judge<C> {
     }
 }
 
-impl<C: Coordinator> Judge<C> {
+impl<C: Coordinator> Adjudicator<C> {
     /// Judges all incidents that are due, and promotes agents that have earned it.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer. Incidents that were not judged are
     /// judged at the next call.
-    pub async fn sit(&mut self, truths: &[TruthRecord], now: Timestamp) -> PortResult<()> {
+    pub async fn run(&mut self, truths: &[TruthRecord], now: Timestamp) -> PortResult<()> {
         let (after_ms, grace_ms) = (self.after_ms, self.grace_ms);
         for (id, opening) in self.openings.iter_mut().filter(|(_, opening)| opening.is_due(now, after_ms)) {
-            let adjudication = opening.judge(id, truths, grace_ms, now);
-            let said = (adjudication.episode.clone(), adjudication.diagnosed, adjudication.correct);
+            let adjudication = opening.adjudicate(id, truths, grace_ms, now);
+            let scored = (adjudication.episode.clone(), adjudication.diagnosed, adjudication.correct);
             let request = format!("adjudicate-{id}-{}", opening.number);
-            if let Answer::Refused { violations } = self.person.submit(request.into(), Command::Adjudicate { adjudication }).await? {
+            if let Answer::Refused { violations } = self.operator.submit(request.into(), Command::Adjudicate { adjudication }).await? {
                 tracing::warn!(%id, ?violations, "an adjudication was refused");
             }
             opening.is_judged = true;
-            tracing::debug!(%id, agent = %opening.agent, ?said, "judged");
+            tracing::debug!(%id, agent = %opening.agent, ?scored, "judged");
         }
-        self.consent(now).await
+        self.promote(now).await
     }
 
-    async fn consent(&mut self, now: Timestamp) -> PortResult<()> {
+    async fn promote(&mut self, now: Timestamp) -> PortResult<()> {
         let Some(day_ms) = self.day_ms else { return Ok(()) };
-        let status = self.person.status().await?;
+        let status = self.operator.status().await?;
         let stop_epoch = status.stop.epoch;
         for (agent, view) in status.phases {
             let state = &view.state;
-            self.note(agent, state);
-            if let Some(phase) = next(state, now, day_ms).filter(|_| view.gate.missing.is_empty()) {
+            self.record_phase(agent, state);
+            if let Some(phase) = next_phase(state, now, day_ms).filter(|_| view.gate.missing.is_empty()) {
                 let why = format!("earned: {} of {} episodes right", state.correct, state.episodes);
                 let id = format!("earned-{agent}-{phase}-{}-{stop_epoch}", state.episodes);
-                self.person.submit(id.into(), Command::SetPhase { agent, phase, stop_epoch, why }).await?;
+                self.operator.submit(id.into(), Command::SetPhase { agent, phase, stop_epoch, why }).await?;
             }
         }
         Ok(())
     }
 
-    fn note(&mut self, agent: AgentKind, state: &PhaseState) {
+    fn record_phase(&mut self, agent: AgentKind, state: &PhaseState) {
         if self.known.insert(agent, state.phase).unwrap_or_default() != state.phase {
             self.steps.entry(agent).or_default().push((state.since, state.phase, state.because.clone()));
         }
@@ -202,14 +197,14 @@ impl<C: Coordinator> Judge<C> {
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.
-    pub async fn earned(&mut self, seed: u64, start: Timestamp) -> PortResult<Vec<Earned>> {
-        let phases = self.person.status().await?.phases;
-        phases.iter().for_each(|(agent, view)| self.note(*agent, &view.state));
-        let steps = |agent: AgentKind| -> Vec<Step> {
+    pub async fn earned(&mut self, seed: u64, start: Timestamp) -> PortResult<Vec<PhaseReport>> {
+        let phases = self.operator.status().await?.phases;
+        phases.iter().for_each(|(agent, view)| self.record_phase(*agent, &view.state));
+        let steps = |agent: AgentKind| -> Vec<PhaseChange> {
             let known = self.steps.get(&agent).into_iter().flatten();
-            known.map(|(at, to, why)| Step { at_s: at.since_ms(start) as f64 / 1000.0, to: *to, because: why.clone() }).collect()
+            known.map(|(at, to, why)| PhaseChange { at_s: at.since_ms(start) as f64 / 1000.0, to: *to, because: why.clone() }).collect()
         };
-        let of = |(agent, view): (AgentKind, picket_core::coordination::PhaseView)| Earned {
+        let of = |(agent, view): (AgentKind, picket_core::coordination::PhaseView)| PhaseReport {
             seed,
             agent,
             phase: view.state.phase,
@@ -226,7 +221,7 @@ impl<C: Coordinator> Judge<C> {
 }
 
 /// Returns the next phase, if the agent was in the current one for long enough.
-fn next(state: &PhaseState, now: Timestamp, day_ms: i64) -> Option<Phase> {
+fn next_phase(state: &PhaseState, now: Timestamp, day_ms: i64) -> Option<Phase> {
     match state.phase {
         Phase::Observe => Some(Phase::Assist),
         Phase::Assist => (now.since_ms(state.since) >= ASSIST_DAYS_MIN * day_ms).then_some(Phase::Autonomous),
@@ -234,15 +229,15 @@ fn next(state: &PhaseState, now: Timestamp, day_ms: i64) -> Option<Phase> {
     }
 }
 
-impl Opening {
+impl OpenPeriod {
     fn is_due(&self, now: Timestamp, after_ms: i64) -> bool {
         !self.is_judged && now.since_ms(self.at) >= after_ms
     }
 
     /// Judges the incident. If there was no diagnosis in time, it counts as an abstention.
-    fn judge(&self, incident: &IncidentId, truths: &[TruthRecord], grace_ms: i64, now: Timestamp) -> Adjudication {
-        let named = self.said.as_ref().and_then(|said| match &said.verdict {
-            Verdict::Cause { cause, service, .. } => Some((said.at, *cause, service, &said.verdict)),
+    fn adjudicate(&self, incident: &IncidentId, truths: &[TruthRecord], grace_ms: i64, now: Timestamp) -> Adjudication {
+        let named = self.scored.as_ref().and_then(|scored| match &scored.verdict {
+            Verdict::Cause { cause, service, .. } => Some((scored.at, *cause, service, &scored.verdict)),
             Verdict::Abstained { .. } => None,
         });
         let episode = match named {
@@ -255,7 +250,7 @@ impl Opening {
             episode,
             correct: named.is_some_and(|(at, .., verdict)| truths.iter().any(|truth| is_right(truth, at, verdict, grace_ms))),
             diagnosed: named.is_some(),
-            stated: self.said.as_ref().and_then(Diagnosis::stated),
+            stated: self.scored.as_ref().and_then(Diagnosis::stated),
             by: String::new(),
             at: now,
         }
@@ -274,5 +269,5 @@ fn is_right(truth: &TruthRecord, at: Timestamp, verdict: &Verdict, grace_ms: i64
 }
 
 #[cfg(test)]
-#[path = "judge_tests.rs"]
+#[path = "adjudicator_tests.rs"]
 mod tests;

@@ -1,9 +1,8 @@
-//! Records what the demo's mesh publishes about incidents, and lets the judge compare it with the
-//! ground truth of the simulators.
+//! Records the incidents that the demo's mesh publishes, and passes them to the adjudicator with the simulators' ground truth.
 
 use super::layout::Layout;
 use crate::history::History;
-use crate::judge::{Earned, Judge};
+use crate::adjudicator::{PhaseReport, Adjudicator};
 use picket_adapters::nats::JetStreamBus;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::incident_record::IncidentRecord;
@@ -13,8 +12,8 @@ use picket_loadtest::truth::{self, TruthRecord};
 use std::path::PathBuf;
 
 /// Collects all messages about incidents.
-pub struct Witness {
-    judge: Judge<CoordinatorClient>,
+pub struct IncidentRecorder {
+    adjudicator: Adjudicator<CoordinatorClient>,
     truth_files: Vec<PathBuf>,
     revision: u64,
     history: History,
@@ -27,12 +26,11 @@ pub fn read_truth(files: &[PathBuf]) -> Vec<TruthRecord> {
     texts.filter_map(|t| truth::read(&t).ok()).flatten().collect()
 }
 
-impl Witness {
-    /// Creates a witness. With `day_ms`, agents are promoted when they have earned it, and a day
-    /// has this length.
+impl IncidentRecorder {
+    /// Creates a recorder. If `day_ms` is set, it is the length of a day, and agents are promoted when they qualify.
     pub fn new(operator: CoordinatorClient, layout: &Layout, day_ms: Option<i64>) -> Self {
         let truth_files = layout.simulators.keys().map(|c| layout.truth_file(c)).collect();
-        Self { judge: Judge::new(operator, day_ms), truth_files, revision: 0, history: History::default() }
+        Self { adjudicator: Adjudicator::new(operator, day_ms), truth_files, revision: 0, history: History::default() }
     }
 
     /// Returns everything that was published about the incidents.
@@ -42,32 +40,32 @@ impl Witness {
 
     /// Returns true if agents earn their phases in this run.
     pub const fn promotes(&self) -> bool {
-        self.judge.promotes()
+        self.adjudicator.promotes()
     }
 
     /// Returns what each agent has earned.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.
-    pub async fn earned(&mut self, seed: u64) -> PortResult<Vec<Earned>> {
-        self.judge.earned(seed, super::EVENT_START).await
+    pub async fn earned(&mut self, seed: u64) -> PortResult<Vec<PhaseReport>> {
+        self.adjudicator.earned(seed, super::EVENT_START).await
     }
 
-    /// Reads new messages, and lets the judge decide on the incidents that are due.
+    /// Reads new messages and adjudicates the incidents that are due.
     ///
     /// # Errors
     /// Returns an error if the bus or the coordinator does not answer.
-    pub async fn look(&mut self, bus: &JetStreamBus, now: Timestamp) -> PortResult<()> {
+    pub async fn poll(&mut self, bus: &JetStreamBus, now: Timestamp) -> PortResult<()> {
         for value in bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision).await? {
             self.revision = self.revision.max(value.revision);
             if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) {
-                self.judge.hear(&record);
-                self.history.take(record, now);
+                self.adjudicator.observe(&record);
+                self.history.add(record, now);
             }
         }
-        if !self.judge.has_due(now) {
+        if !self.adjudicator.has_due(now) {
             return Ok(());
         }
-        self.judge.sit(&read_truth(&self.truth_files), now).await
+        self.adjudicator.run(&read_truth(&self.truth_files), now).await
     }
 }
