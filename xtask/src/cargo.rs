@@ -6,14 +6,14 @@ use std::process::Command;
 /// Returns a cargo command without the environment variables about this package.
 pub fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    forget_own_package(&mut command);
+    remove_package_env(&mut command);
     command
 }
 
 /// Removes the variables with which cargo describes this program's package. Some build scripts, for
 /// example ring's, depend on them. Cargo would then rebuild ring and everything that depends on it
 /// whenever a command is typed by hand in between.
-pub fn forget_own_package(command: &mut Command) {
+pub fn remove_package_env(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
         let about_this = name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"));
         if about_this {

@@ -39,12 +39,12 @@ pub fn build() -> Result<PathBuf> {
     let target_dir = target_dir(&root, std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from));
     compile(&root, &target_dir, &toolchain)?;
     let module = target_dir.join(TARGET).join("wasm").join(format!("{STEM}.wasm"));
-    ensure!(module.exists(), "cargo said it built {CRATE}, but {} is not there", module.display());
+    ensure!(module.exists(), "cargo built {CRATE}, but {} is missing", module.display());
 
     // The page is built in another folder and then moved. A server that is compiled meanwhile sees
     // the old page or the new one, never a part of it.
     let fresh = root.join("dashboard/dist.new");
-    empty(&fresh)?;
+    reset_folder(&fresh)?;
     bind(&module, &fresh)?;
     shrink(&fresh.join(format!("{STEM}_bg.wasm")))?;
     for file in read_dir(&root.join("dashboard/ui/page"))? {
@@ -76,16 +76,16 @@ fn compile(root: &Path, target_dir: &Path, toolchain: &toolchain::Toolchain) -> 
     let step = Step::begin("compile the page to WebAssembly");
     let mut cargo = toolchain.cargo();
     cargo.current_dir(root).args(["build", "--profile", "wasm", "--target", TARGET, "-p", CRATE]).arg("--target-dir").arg(target_dir);
-    step.run(cargo, "minutes when cold: every dependency is compiled for size")
+    step.run(cargo, "the first build takes minutes, because all dependencies are optimised for size")
 }
 
 fn bind(module: &Path, out: &Path) -> Result<()> {
-    let step = Step::begin("bind the page to the browser");
+    let step = Step::begin("generate JavaScript bindings");
     wasm_bindgen_cli_support::Bindgen::new()
         .input_path(module)
         .web(true)
         .and_then(|bindgen| bindgen.typescript(false).remove_name_section(true).remove_producers_section(true).generate(out))
-        .context("wasm-bindgen could not bind the page; its crate and wasm-bindgen-cli-support must be of one version")?;
+        .context("wasm-bindgen failed; it must have the same version as wasm-bindgen-cli-support")?;
     step.done("");
     Ok(())
 }
@@ -137,11 +137,11 @@ fn read_dir(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-fn empty(folder: &Path) -> Result<()> {
+fn reset_folder(folder: &Path) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(folder).with_context(|| format!("cannot empty {}", folder.display()))?;
     }
-    fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))
+    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))
 }
 
 #[cfg(test)]
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_has_a_target_folder_of_its_own() {
+    fn uses_separate_target_folder() {
         let root = Path::new("/w");
         assert_eq!(target_dir(root, None), Path::new("/w/target/ui"));
         assert_eq!(target_dir(root, Some("/cache/target".into())), Path::new("/cache/target-ui"));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fingerprint_is_of_the_sources() {
+    fn fingerprint_is_stable() {
         let root = workspace();
         assert_eq!(fingerprint(&root).unwrap(), fingerprint(&root).unwrap());
         assert!(SOURCES.iter().all(|source| root.join(source).exists()));

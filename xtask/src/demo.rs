@@ -31,6 +31,6 @@ pub fn build() -> anyhow::Result<std::path::PathBuf> {
     }
     let metadata = cargo().args(["metadata", "--no-deps", "--format-version", "1"]).output()?;
     let metadata: serde_json::Value = serde_json::from_slice(&metadata.stdout)?;
-    let target = metadata["target_directory"].as_str().context("cargo names no target folder")?;
+    let target = metadata["target_directory"].as_str().context("cargo metadata has no target directory")?;
     Ok(std::path::Path::new(target).join("debug").join("picket"))
 }

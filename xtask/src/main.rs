@@ -14,7 +14,7 @@ mod test_programs;
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
 
-/// Sets up, builds, tests and shows picket.
+/// Set up, build, test and demonstrate Picket.
 #[derive(Parser)]
 #[command(name = "cargo xtask")]
 struct Cli {
@@ -24,32 +24,32 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Installs what is missing, builds, and runs the whole mesh on simulated clusters.
+    /// Install missing dependencies, build, and run the whole mesh on simulated clusters.
     Demo {
         /// Options of `picket demo`, such as `--seconds 180 --json out.json`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
-    /// Installs what is missing and runs every test.
+    /// Install missing dependencies and run all tests.
     Test {
-        /// Makes the random searches many times longer: hours.
+        /// Run the randomised tests much longer. This takes hours.
         #[arg(long)]
         thorough: bool,
     },
-    /// Checks format and lints and runs the unit tests of the packages that changed.
+    /// Check formatting and lints, and run the unit tests of changed packages.
     Check {
-        /// What changed since this revision; by default since the branch left its upstream, else since the last commit.
+        /// Revision to compare with. Defaults to the merge base with the upstream branch, or else HEAD.
         #[arg(long, value_name = "REVISION")]
         since: Option<String>,
     },
-    /// Builds the dashboard's page (WebAssembly).
+    /// Build the dashboard page (WebAssembly).
     Dashboard,
-    /// Measures speed; builds in release, which takes many minutes the first time.
+    /// Measure speed. Needs a release build, which takes many minutes the first time.
     #[command(subcommand)]
     Bench(bench::BenchCommand),
-    /// Measures detection and diagnosis on public sets and simulated clusters; builds in release.
+    /// Evaluate detection and diagnosis on public data sets and simulated clusters. Needs a release build.
     Eval(eval::EvalOptions),
-    /// Fetches the embedding model.
+    /// Download the embedding model.
     Model,
 }
 

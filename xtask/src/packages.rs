@@ -55,7 +55,7 @@ pub fn find(program: &str) -> Option<PathBuf> {
     folders.map(|folder| folder.join(program)).find(|file| file.is_file())
 }
 
-pub fn is_there(program: &str) -> bool {
+pub fn is_installed(program: &str) -> bool {
     find(program).is_some()
 }
 
@@ -64,15 +64,15 @@ pub fn is_there(program: &str) -> bool {
 /// # Errors
 /// Returns an error that names the missing packages if they cannot be installed.
 pub fn ensure(wanted: &[Package]) -> anyhow::Result<()> {
-    let missing: Vec<_> = wanted.iter().filter(|p| !is_there(p.program)).collect();
+    let missing: Vec<_> = wanted.iter().filter(|p| !is_installed(p.program)).collect();
     if missing.is_empty() {
         return Ok(());
     }
     let names: Vec<_> = missing.iter().map(|p| p.debian).collect();
     let list = missing.iter().map(|p| format!("{} (for {})", p.debian, p.why)).collect::<Vec<_>>().join(", ");
     install(&names, &list)?;
-    match missing.iter().find(|p| !is_there(p.program)) {
-        Some(package) => bail!("{} was installed, but `{}` is still not there", package.debian, package.program),
+    match missing.iter().find(|p| !is_installed(p.program)) {
+        Some(package) => bail!("{} was installed, but `{}` is still missing", package.debian, package.program),
         None => Ok(()),
     }
 }
@@ -88,7 +88,7 @@ pub fn ensure_venv() -> anyhow::Result<()> {
         return Ok(());
     }
     install(&["python3-venv"], "python3-venv (for the tests that run Python packages)")?;
-    if can_make_venvs() { Ok(()) } else { bail!("python3-venv was installed, but `python3 -m venv` still cannot work") }
+    if can_make_venvs() { Ok(()) } else { bail!("python3-venv was installed, but `python3 -m venv` still does not work") }
 }
 
 fn can_make_venvs() -> bool {
@@ -97,10 +97,10 @@ fn can_make_venvs() -> bool {
 }
 
 fn install(names: &[&str], list: &str) -> anyhow::Result<()> {
-    if !is_there("apt-get") {
+    if !is_installed("apt-get") {
         bail!("please install these programs with your system's package manager: {list}");
     }
-    let sudo: &[&str] = match (is_root(), is_there("sudo")) {
+    let sudo: &[&str] = match (is_root(), is_installed("sudo")) {
         (true, _) => &[],
         (false, true) => &["sudo"],
         (false, false) => bail!("please install as root: apt-get install {}", names.join(" ")),

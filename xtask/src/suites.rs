@@ -35,15 +35,15 @@ const FORMAT: &[&str] = &["fmt", "--all", "--check"];
 const LINTS: &[&str] = &["clippy", "--locked", "--all-targets", "--", "--deny", "warnings"];
 
 /// Test programs that only compute and do not depend on real time, the longest first.
-const COMPUTING: &[&str] = &[
-    "loadtest/simulation/mesh/tests/mesh_teeth.rs",
+const CPU_BOUND: &[&str] = &[
+    "loadtest/simulation/mesh/tests/planted_faults.rs",
     "loadtest/lab/tests/scenarios/main.rs",
     "loadtest/simulation/mesh/tests/mesh_seeds.rs",
     "loadtest/simulation/coordinator/tests/seeds.rs",
     "tests/chaos/tests/fuzz_requests.rs",
     "shared/adapters/src/lib.rs",
     "coordinator/state_machine/tests/planted.rs",
-    "loadtest/simulation/coordinator/tests/teeth.rs",
+    "loadtest/simulation/coordinator/tests/planted_faults.rs",
     "tests/protocol_model/tests/protocol/main.rs",
     "loadtest/lab/src/lib.rs",
     "src/lib.rs",
@@ -130,11 +130,11 @@ pub fn test(thorough: bool) -> Result<()> {
     let tally = test_programs::run(
         programs,
         &Options {
-            computing: COMPUTING,
+            cpu_bound: CPU_BOUND,
             environment: vec![("PICKET_MODEL_DIR", model)],
             settings: if thorough { THOROUGH } else { &[] },
             limit: if thorough { THOROUGH_LIMIT } else { LIMIT },
-            lanes: std::thread::available_parallelism().map_or(2, usize::from),
+            workers: std::thread::available_parallelism().map_or(2, usize::from),
         },
     )?;
     stages.end("running tests");
@@ -166,8 +166,8 @@ pub fn check(base: Option<&str>) -> Result<()> {
     let selection: Vec<&str> = changed.iter().flat_map(|name| ["--package", name.as_str()]).chain(["--lib", "--bins"]).collect();
     let programs = test_programs::build(&selection)?;
     let environment = vec![("PICKET_MODEL_DIR", model::ensure()?)];
-    let lanes = std::thread::available_parallelism().map_or(2, usize::from);
-    let tally = test_programs::run(programs, &Options { computing: &[], environment, settings: &[], limit: LIMIT, lanes })?;
+    let workers = std::thread::available_parallelism().map_or(2, usize::from);
+    let tally = test_programs::run(programs, &Options { cpu_bound: &[], environment, settings: &[], limit: LIMIT, workers })?;
     stages.end("unit tests");
     drop(stages);
     println!("{} passed, {} failed, {} ignored", tally.passed, tally.failed, tally.ignored);
@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_belongs_to_the_innermost_package() {
+    fn file_belongs_to_innermost_package() {
         let packages = [("", "picket"), ("coordinator", "picket-coordinator"), ("coordinator/client", "picket-coordinator-client")]
             .map(|(folder, name)| (folder.to_owned(), name.to_owned()));
         let files = ["coordinator/client/src/lib.rs", "coordinator/src/api.rs", "coordinator/src/node.rs", "README.md"];
@@ -252,9 +252,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_searched_longer_is_built_from_a_source_that_exists() {
+    fn listed_test_sources_exist() {
         let sources =
-            COMPUTING.iter().copied().chain(THOROUGH.iter().map(|(source, ..)| *source)).filter(|source| *source != "documentation");
+            CPU_BOUND.iter().copied().chain(THOROUGH.iter().map(|(source, ..)| *source)).filter(|source| *source != "documentation");
         for source in sources {
             assert!(workspace().join(source).exists(), "{source} does not exist");
         }

@@ -4,7 +4,7 @@
 //! processes have timeouts and would disturb each other, so only one of them runs at a time. Tests
 //! that only compute run beside it with low priority.
 
-use crate::cargo::{cargo, forget_own_package, workspace};
+use crate::cargo::{cargo, remove_package_env, workspace};
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use std::collections::VecDeque;
@@ -75,15 +75,15 @@ pub fn build(selection: &[&str]) -> Result<Vec<TestProgram>> {
     let (mut programs, mut warnings) = (Vec::new(), 0_u32);
     for line in child.stdout.take().into_iter().flat_map(|messages| BufReader::new(messages).lines()) {
         let line = line?;
-        let message: Message = serde_json::from_str(&line).with_context(|| format!("cargo said: {line}"))?;
+        let message: Message = serde_json::from_str(&line).with_context(|| format!("unexpected cargo message: {line}"))?;
         if let Some(Diagnostic { level, rendered }) = &message.message {
             eprintln!("{}", rendered.as_deref().unwrap_or_default());
             warnings += u32::from(level == "warning");
         }
-        programs.extend(program(message, &root).with_context(|| format!("cargo said: {line}"))?);
+        programs.extend(program(message, &root).with_context(|| format!("unexpected cargo message: {line}"))?);
     }
     ensure!(child.wait()?.success(), "the tests do not compile: cargo test {}", selection.join(" "));
-    ensure!(warnings == 0, "the compiler and its lints warn; each warning is shown above");
+    ensure!(warnings == 0, "the build has warnings; see above");
     Ok(programs)
 }
 
@@ -101,9 +101,9 @@ fn program(message: Message, root: &Path) -> Result<Option<TestProgram>> {
         return Ok(None);
     }
     let Some(executable) = message.executable else { return Ok(None) };
-    let source = message.target.context("it names no target")?.src_path;
-    let manifest = message.manifest_path.context("it names no manifest")?;
-    let folder = manifest.parent().context("the manifest is in no folder")?.to_path_buf();
+    let source = message.target.context("missing target")?.src_path;
+    let manifest = message.manifest_path.context("missing manifest path")?;
+    let folder = manifest.parent().context("the manifest has no parent folder")?.to_path_buf();
     let source = source.strip_prefix(root).unwrap_or(&source).to_string_lossy().into_owned();
     // Cargo sets this variable for tests, and some use it to find files. It must not be set
     // where cargo itself runs, because ring's build script depends on it and everything that
@@ -130,7 +130,7 @@ pub fn documentation(selection: &[&str]) -> TestProgram {
 pub struct Options<'a> {
     /// Sources of the programs that only compute, the longest first. They run beside
     /// others with low priority.
-    pub computing: &'a [&'a str],
+    pub cpu_bound: &'a [&'a str],
     /// Environment variables for every program.
     pub environment: Vec<(&'a str, PathBuf)>,
     /// Environment variables for single programs: source, variable and value.
@@ -138,7 +138,7 @@ pub struct Options<'a> {
     /// A program that runs longer is killed.
     pub limit: Duration,
     /// Number of programs that run at the same time.
-    pub lanes: usize,
+    pub workers: usize,
 }
 
 /// Numbers of tests by result.
@@ -159,18 +159,18 @@ impl Tally {
 }
 
 /// Programs that have not started yet.
-struct Waiting {
-    computing: VecDeque<TestProgram>,
+struct ProgramQueue {
+    cpu_bound: VecDeque<TestProgram>,
     timed: VecDeque<TestProgram>,
     timed_is_running: bool,
 }
 
-impl Waiting {
-    fn new(programs: Vec<TestProgram>, computing: &[&str]) -> Self {
-        let rank = |program: &TestProgram| computing.iter().position(|source| *source == program.source);
+impl ProgramQueue {
+    fn new(programs: Vec<TestProgram>, cpu_bound: &[&str]) -> Self {
+        let rank = |program: &TestProgram| cpu_bound.iter().position(|source| *source == program.source);
         let (mut computes, timed): (Vec<_>, Vec<_>) = programs.into_iter().partition(|program| rank(program).is_some());
         computes.sort_by_key(rank);
-        Self { computing: computes.into(), timed: timed.into(), timed_is_running: false }
+        Self { cpu_bound: computes.into(), timed: timed.into(), timed_is_running: false }
     }
 
     /// Returns the next program, and true if it only computes. Returns `None` if only programs with
@@ -182,31 +182,31 @@ impl Waiting {
             self.timed_is_running = true;
             return Some((program, false));
         }
-        self.computing.pop_front().map(|program| (program, true))
+        self.cpu_bound.pop_front().map(|program| (program, true))
     }
 }
 
 /// Runs the programs and prints the end of a program's output if it fails.
 ///
 /// # Errors
-/// Returns an error if a program cannot be started, or if `computing` names one that was not built.
+/// Returns an error if a program cannot be started, or if `cpu_bound` names one that was not built.
 pub fn run(programs: Vec<TestProgram>, options: &Options<'_>) -> Result<Tally> {
-    for source in options.computing {
+    for source in options.cpu_bound {
         ensure!(
             programs.iter().any(|program| program.source == *source),
-            "no test program is built from {source}: is it called otherwise now?"
+            "no test program is built from {source}; was it renamed?"
         );
     }
-    let waiting = Mutex::new(Waiting::new(programs, options.computing));
+    let waiting = Mutex::new(ProgramQueue::new(programs, options.cpu_bound));
     let total = Mutex::new(Tally::default());
     std::thread::scope(|scope| {
-        let lanes: Vec<_> = (0..options.lanes).map(|_| scope.spawn(|| lane(&waiting, &total, options))).collect();
-        lanes.into_iter().try_for_each(|lane| lane.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        let workers: Vec<_> = (0..options.workers).map(|_| scope.spawn(|| worker(&waiting, &total, options))).collect();
+        workers.into_iter().try_for_each(|worker| worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })?;
     Ok(total.into_inner().unwrap_or_else(PoisonError::into_inner))
 }
 
-fn lane(waiting: &Mutex<Waiting>, total: &Mutex<Tally>, options: &Options<'_>) -> Result<()> {
+fn worker(waiting: &Mutex<ProgramQueue>, total: &Mutex<Tally>, options: &Options<'_>) -> Result<()> {
     let lock = || waiting.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         // In the condition of a `while let`, the lock would be held while the program runs.
@@ -227,7 +227,7 @@ fn lane(waiting: &Mutex<Waiting>, total: &Mutex<Tally>, options: &Options<'_>) -
         let Tally { passed, failed, .. } = tally;
         println!("{:>7.1} s  {passed:>4} passed  {failed} failed  {}", begun.elapsed().as_secs_f64(), program.source);
         if !success {
-            println!("{}", ending(&output));
+            println!("{}", failure_output(&output));
         }
     }
 }
@@ -240,9 +240,9 @@ fn run_one(program: &TestProgram, computes: bool, options: &Options<'_>) -> Resu
         nice.arg("-n").arg("15");
         nice
     } else {
-        Command::new(words.next().context("no program is named")?)
+        Command::new(words.next().context("the command is empty")?)
     };
-    forget_own_package(&mut command);
+    remove_package_env(&mut command);
     let settings = options.settings.iter().filter(|(source, ..)| *source == program.source);
     let (mut reader, writer) = std::io::pipe()?;
     command
@@ -268,7 +268,7 @@ fn run_one(program: &TestProgram, computes: bool, options: &Options<'_>) -> Resu
         Err(_) => {
             child.kill()?;
             child.wait()?;
-            Ok((false, format!("ended after {} minutes without a result", options.limit.as_secs() / 60)))
+            Ok((false, format!("timed out after {} minutes", options.limit.as_secs() / 60)))
         }
     }
 }
@@ -292,7 +292,7 @@ fn tally(output: &str) -> Tally {
 }
 
 /// Returns what a failed program printed about its failures, or else the end of its output.
-fn ending(output: &str) -> String {
+fn failure_output(output: &str) -> String {
     let about = output.find("\nfailures:\n").map_or(output, |at| &output[at..]);
     let lines: Vec<_> = about.lines().collect();
     lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
@@ -311,12 +311,12 @@ mod tests {
         }
     }
 
-    fn options<'a>(computing: &'a [&'a str]) -> Options<'a> {
-        Options { computing, environment: Vec::new(), settings: &[], limit: Duration::from_secs(60), lanes: 2 }
+    fn options<'a>(cpu_bound: &'a [&'a str]) -> Options<'a> {
+        Options { cpu_bound, environment: Vec::new(), settings: &[], limit: Duration::from_secs(60), workers: 2 }
     }
 
     #[test]
-    fn cargos_messages_name_the_test_programs() {
+    fn finds_test_programs_in_cargo_messages() {
         let root = Path::new("/w");
         let artifact = |test: bool, executable: &str| {
             format!(
@@ -348,9 +348,9 @@ mod tests {
     }
 
     #[test]
-    fn timed_programs_run_one_at_a_time_and_the_longest_computation_first() {
+    fn schedules_timed_programs_serially_and_longest_first() {
         let [a, b, short, long] = ["a", "b", "short", "long"].map(|source| script(source, ""));
-        let mut waiting = Waiting::new(vec![a.clone(), b.clone(), short.clone(), long.clone()], &["long", "short"]);
+        let mut waiting = ProgramQueue::new(vec![a.clone(), b.clone(), short.clone(), long.clone()], &["long", "short"]);
         assert_eq!(waiting.next(), Some((a, false)));
         assert_eq!(waiting.next(), Some((long, true)));
         waiting.timed_is_running = false;
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_ends_otherwise_has_failed() {
+    fn counts_crash_as_failure() {
         let passes = script("passes", "echo 'test result: ok. 7 passed; 0 failed; 0 ignored'");
         let crashes = script("crashes", "exit 3");
         let tally = run(vec![passes.clone(), crashes], &options(&["passes"])).unwrap();
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_hangs_is_ended() {
+    fn kills_program_after_timeout() {
         let hangs = script("hangs", "exec cat /dev/zero > /dev/null");
         let tally = run(vec![hangs], &Options { limit: Duration::from_millis(200), ..options(&[]) }).unwrap();
         assert_eq!(tally, Tally { passed: 0, failed: 1, ignored: 0 });

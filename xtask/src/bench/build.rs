@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// Where the programs are and how they were built.
 pub struct Programs {
-    /// The program `picket`. It starts `picket-lab`, which lies beside it, for loads and evaluations.
+    /// The `picket` executable. It starts `picket-lab` from the same folder for benchmarks and evaluations.
     pub picket: PathBuf,
     /// The program that puts the same load on etcd.
     pub etcd_bench: PathBuf,
@@ -31,7 +31,7 @@ pub fn build(profile: &str) -> anyhow::Result<Programs> {
     }
     let metadata = cargo().args(["metadata", "--no-deps", "--format-version", "1"]).output()?;
     let metadata: serde_json::Value = serde_json::from_slice(&metadata.stdout)?;
-    let target = PathBuf::from(metadata["target_directory"].as_str().context("cargo names no target folder")?);
+    let target = PathBuf::from(metadata["target_directory"].as_str().context("cargo metadata has no target directory")?);
     let folder = target.join(if profile == "dev" { "debug" } else { profile });
     Ok(Programs { picket: folder.join("picket"), etcd_bench: folder.join("etcd_bench"), profile: describe(profile), target })
 }

@@ -19,9 +19,9 @@ const LEASES_CLIENTS: &str = "16";
 /// make neither service faster.
 const CONNECTIONS_MAX: usize = 4;
 
-/// What to measure beside.
+/// A service to compare the coordinator with.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, ValueEnum)]
-enum Other {
+enum Baseline {
     /// Debian's etcd, three processes with its defaults.
     Etcd,
 }
@@ -29,47 +29,47 @@ enum Other {
 /// The parts of the measurement.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
-    /// Acquire and release by many clients.
+    /// Throughput of acquire and release with many clients.
     Cycles,
-    /// kill -9 of the leader until the next acquire.
+    /// Time from kill -9 of the leader until the next acquire.
     Failover,
-    /// Memory and acquires beside many live leases.
+    /// Memory and acquire latency while many leases are held.
     Leases,
-    /// Start of a node with a long log.
+    /// Restart time of a node with a long log.
     Restart,
 }
 
-/// How much.
+/// Options of the coordinator benchmark.
 #[derive(Args)]
 pub struct CoordinatorOptions {
-    /// What to measure beside.
+    /// Also measure this service for comparison.
     #[arg(long)]
-    vs: Option<Other>,
-    /// Cargo's profile; `dev` while working, and say so with every figure.
+    vs: Option<Baseline>,
+    /// Cargo profile. Use `dev` for quick trials, and state the profile with any result.
     #[arg(long, default_value = "release", env = "PICKET_BENCH_PROFILE")]
     profile: String,
     /// Numbers of clients.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     clients: Vec<usize>,
-    /// Measured length of each run.
+    /// Duration of each measurement.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Runs of each load, taking turns; the median is shown.
+    /// Number of runs per load, alternating between the services. The median is reported.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Deaths of the leader.
+    /// Number of times to kill the leader.
     #[arg(long, default_value_t = 10)]
     kills: usize,
-    /// Live leases.
+    /// Number of leases to hold.
     #[arg(long, default_value_t = 100_000)]
     leases: usize,
-    /// Length of the log that a node restarts with.
+    /// Size of the log for the restart measurement, in megabytes.
     #[arg(long, default_value_t = 1024)]
     log_mb: u64,
-    /// Only these parts.
+    /// Run only these parts.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
-    /// Writes the table into this file, in place of the one that is there.
+    /// Replace the table in this file with the results.
     #[arg(long, value_name = "FILE")]
     write: Option<PathBuf>,
 }
@@ -85,9 +85,9 @@ impl CoordinatorOptions {
 /// # Errors
 /// Returns an error that names what could not be built, started or measured.
 pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
-    ensure!(!options.clients.is_empty() && options.rounds > 0, "at least one number of clients and one round");
-    let beside_etcd = options.vs == Some(Other::Etcd);
-    if beside_etcd {
+    ensure!(!options.clients.is_empty() && options.rounds > 0, "--clients must not be empty, and --rounds must be at least 1");
+    let with_etcd = options.vs == Some(Baseline::Etcd);
+    if with_etcd {
         packages::ensure(&[packages::ETCD])?;
     }
     let programs = build::build(&options.profile)?;
@@ -96,14 +96,14 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
         machine: machine::describe(&folder)?,
         profile: programs.profile.clone(),
         command: std::env::args().skip(1).collect::<Vec<_>>().join(" "),
-        etcd: beside_etcd.then(etcd::version).transpose()?,
+        etcd: with_etcd.then(etcd::version).transpose()?,
         ..Report::default()
     };
     if options.wants(Part::Cycles) {
-        report.cycles = cycles(&programs, &folder, options, beside_etcd)?;
+        report.cycles = cycles(&programs, &folder, options, with_etcd)?;
     }
     if options.wants(Part::Failover) {
-        failovers(&programs, &folder, options, beside_etcd, &mut report)?;
+        failovers(&programs, &folder, options, with_etcd, &mut report)?;
     }
     if options.wants(Part::Leases) {
         leases(&programs, &folder, options, &mut report)?;
@@ -120,19 +120,19 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
 
 /// Measures acquire and release. Each load gets a newly started service with empty data, and
 /// nothing else runs meanwhile.
-fn cycles(programs: &Programs, folder: &Path, options: &CoordinatorOptions, beside_etcd: bool) -> anyhow::Result<Vec<CycleRow>> {
+fn cycles(programs: &Programs, folder: &Path, options: &CoordinatorOptions, with_etcd: bool) -> anyhow::Result<Vec<CycleRow>> {
     let mut rows = Vec::new();
     for clients in &options.clients {
         let (mut picket, mut standing, mut fresh) = (Vec::new(), Vec::new(), Vec::new());
         for round in 1..=options.rounds {
             let load = Load::new(*clients, options.seconds);
-            picket.push(tell(&format!("picket, {clients} clients, round {round}"), {
+            picket.push(print_result(&format!("picket, {clients} clients, round {round}"), {
                 Picket::start(programs, &folder.join("picket"))?.measure(&load.options(&[]))?
             }));
-            if beside_etcd {
+            if with_etcd {
                 let etcd = Etcd::start(programs, &folder.join("etcd"))?;
-                standing.push(tell("etcd, standing lease", etcd.measure(&load.options(&["--run", "standing"]))?));
-                fresh.push(tell("etcd, fresh leases", etcd.measure(&load.options(&["--run", "fresh", "--fresh-leases"]))?));
+                standing.push(print_result("etcd, standing lease", etcd.measure(&load.options(&["--run", "standing"]))?));
+                fresh.push(print_result("etcd, fresh leases", etcd.measure(&load.options(&["--run", "fresh", "--fresh-leases"]))?));
             }
         }
         rows.push(CycleRow { clients: *clients, picket, standing, fresh });
@@ -161,7 +161,7 @@ impl Load {
 }
 
 /// Prints each result at once, because a run takes minutes.
-fn tell(what: &str, report: Value) -> Value {
+fn print_result(what: &str, report: Value) -> Value {
     println!(
         "{what}: {:.0} cycles/s, acquire p50 {:.2} ms, p99 {:.2} ms, {} errors{}",
         report["cycles_per_s"].as_f64().unwrap_or(f64::NAN),
@@ -198,7 +198,7 @@ fn leases(programs: &Programs, folder: &Path, options: &CoordinatorOptions, repo
     let load = ["--clients", LEASES_CLIENTS, "--seconds", &seconds];
     let p99 = |picket: &Picket, what: &str| -> anyhow::Result<f64> {
         let rounds = (0..options.rounds).map(|_| {
-            let measured = tell(what, picket.measure(&load)?);
+            let measured = print_result(what, picket.measure(&load)?);
             measured["acquire_p99_ms"].as_f64().context("no acquire_p99_ms")
         });
         Ok(median(rounds.collect::<anyhow::Result<_>>()?))

@@ -90,7 +90,7 @@ impl Etcd {
     pub fn failover_ms(&mut self) -> anyhow::Result<f64> {
         let pids = self.group.pids().iter().map(u32::to_string).collect::<Vec<_>>().join(",");
         let report = self.measure(&["--run", &format!("failover-{pids}"), "--kill-leader-of", &pids])?;
-        self.group.restart_the_dead()?;
+        self.group.restart_exited()?;
         self.wait()?;
         report["failover_ms"].as_f64().context("no failover_ms")
     }

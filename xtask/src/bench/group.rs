@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// How long a group may take to become ready.
-const READY: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The processes of one service.
 pub struct Group {
@@ -35,7 +35,7 @@ impl Group {
 
     fn spawn(&self, index: usize) -> anyhow::Result<Child> {
         let path = self.folder.join(format!("{}.log", index + 1));
-        let log = File::options().create(true).append(true).open(&path).with_context(|| format!("{}: cannot be made", path.display()))?;
+        let log = File::options().create(true).append(true).open(&path).with_context(|| format!("cannot create {}", path.display()))?;
         let mut command = (self.commands[index])();
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         command.spawn().with_context(|| format!("{:?} cannot be run", command.get_program()))
@@ -51,7 +51,7 @@ impl Group {
     /// # Errors
     /// Returns an error if a process ends meanwhile or the wait takes too long.
     pub fn wait_until(&mut self, what: &str, mut is_ready: impl FnMut() -> bool) -> anyhow::Result<()> {
-        let until = Instant::now() + READY;
+        let until = Instant::now() + READY_TIMEOUT;
         while !is_ready() {
             for (index, child) in self.children.iter_mut().enumerate() {
                 if let Some(status) = child.try_wait()? {
@@ -59,7 +59,7 @@ impl Group {
                 }
             }
             if Instant::now() > until {
-                bail!("{what}: not within {} s (logs in {})", READY.as_secs(), self.folder.display());
+                bail!("timed out after {} s waiting until {what} (logs in {})", READY_TIMEOUT.as_secs(), self.folder.display());
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -70,7 +70,7 @@ impl Group {
     ///
     /// # Errors
     /// Returns an error if a process cannot be started.
-    pub fn restart_the_dead(&mut self) -> anyhow::Result<Vec<usize>> {
+    pub fn restart_exited(&mut self) -> anyhow::Result<Vec<usize>> {
         let mut dead = Vec::new();
         for index in 0..self.children.len() {
             if self.children[index].try_wait()?.is_some() {
@@ -119,6 +119,6 @@ pub fn empty_folder(path: &Path) -> anyhow::Result<PathBuf> {
     if path.exists() {
         std::fs::remove_dir_all(path).with_context(|| format!("{}: cannot be removed", path.display()))?;
     }
-    std::fs::create_dir_all(path).with_context(|| format!("{}: cannot be made", path.display()))?;
+    std::fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display()))?;
     Ok(path.canonicalize()?)
 }

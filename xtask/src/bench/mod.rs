@@ -13,10 +13,10 @@ pub use coordinator::CoordinatorOptions;
 
 use clap::Subcommand;
 
-/// What is measured.
+/// Available benchmarks.
 #[derive(Subcommand)]
 pub enum BenchCommand {
-    /// The coordinator as three processes on loopback: cycles of acquire and release, failover, memory, restart.
+    /// Measure throughput, failover, memory and restart time of a three-node coordinator on loopback.
     Coordinator(CoordinatorOptions),
 }
 

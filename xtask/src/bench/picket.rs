@@ -32,7 +32,7 @@ impl Picket {
         let made = Command::new(&program).args(["pki", "init"]).arg(&pki).args(["--clusters", "bench", "--people", PERSON]).output();
         let made = made.with_context(|| format!("{} cannot be run", program.display()))?;
         if !made.status.success() {
-            bail!("no certificates: {}", String::from_utf8_lossy(&made.stderr));
+            bail!("cannot create certificates: {}", String::from_utf8_lossy(&made.stderr));
         }
         let addresses = free_addresses(3)?;
         let nodes: String = addresses.iter().zip(1..).map(|(at, id)| format!("    {id}: \"{at}\"\n")).collect();
@@ -91,7 +91,7 @@ impl Picket {
     pub fn failover_ms(&mut self) -> anyhow::Result<f64> {
         let pids = self.group.pids().iter().zip(1..).map(|(pid, id)| format!("{id}={pid}")).collect::<Vec<_>>().join(",");
         let report = self.measure(&["--kill-leader-of", &pids])?;
-        self.group.restart_the_dead()?;
+        self.group.restart_exited()?;
         self.wait()?;
         report["failover_ms"].as_f64().context("no failover_ms")
     }
@@ -105,21 +105,21 @@ impl Picket {
         let index = 2;
         self.group.kill(index)?;
         let data = self.group.folder.join("data").join(format!("coordinator-{}", index + 1));
-        let log_mb = bytes_below(&data)? >> 20;
+        let log_mb = folder_size(&data)? >> 20;
         let read = self.load(&["--ping", "--endpoints", &self.addresses[index]]);
-        self.group.restart_the_dead()?;
+        self.group.restart_exited()?;
         let begun = Instant::now();
         self.group.wait_until("the node is back", || measure::json(read()).is_ok())?;
         Ok((log_mb, begun.elapsed().as_secs_f64()))
     }
 }
 
-fn bytes_below(folder: &Path) -> anyhow::Result<u64> {
+fn folder_size(folder: &Path) -> anyhow::Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
         let meta = entry.metadata()?;
-        bytes += if meta.is_dir() { bytes_below(&entry.path())? } else { meta.len() };
+        bytes += if meta.is_dir() { folder_size(&entry.path())? } else { meta.len() };
     }
     Ok(bytes)
 }

@@ -44,7 +44,7 @@ pub struct Report {
     pub restart: Option<(u64, f64)>,
 }
 
-fn of(reports: &[Value], key: &str) -> f64 {
+fn median_of(reports: &[Value], key: &str) -> f64 {
     median(reports.iter().filter_map(|r| r[key].as_f64()).collect())
 }
 
@@ -80,18 +80,18 @@ impl Report {
              |---|---|---|---|---|---|---|---|---|\n",
         );
         for row in &self.cycles {
-            let picket = of(&row.picket, "cycles_per_s");
+            let picket = median_of(&row.picket, "cycles_per_s");
             let beside = |other: &[Value]| {
                 if other.is_empty() {
                     return ("-".to_owned(), "-".to_owned());
                 }
-                let theirs = of(other, "cycles_per_s");
+                let theirs = median_of(other, "cycles_per_s");
                 (format!("{theirs:.0}"), format!("{:.1}x", picket / theirs))
             };
             let ((standing, times), (fresh, times_fresh)) = (beside(&row.standing), beside(&row.fresh));
             let latency = |reports: &[Value]| match reports {
                 [] => "-".to_owned(),
-                all => format!("{:.2} / {:.2}", of(all, "acquire_p50_ms"), of(all, "acquire_p99_ms")),
+                all => format!("{:.2} / {:.2}", median_of(all, "acquire_p50_ms"), median_of(all, "acquire_p99_ms")),
             };
             _ = writeln!(
                 text,
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_shows_medians_ratios_and_all_errors() {
+    fn row_shows_medians_ratios_and_errors() {
         let row = CycleRow {
             clients: 16,
             picket: vec![run(900.0, 0), run(1000.0, 1), run(5000.0, 0)],
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_measured_once_each_is_a_line_each() {
+    fn lists_failover_and_restart() {
         let report = Report { failover_ms: vec![3.0, 1.0, 2.0], restart: Some((1024, 1.44)), ..Report::default() };
         let text = report.markdown();
         assert!(text.contains("picket median 2 ms of 3 (1 to 3)\n") && text.contains("1024 MB: 1.4 s"), "{text}");

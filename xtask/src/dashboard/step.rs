@@ -64,10 +64,10 @@ impl Step {
             }
             tail.push_back(line);
         }
-        let status = child.wait().with_context(|| format!("`{program}` was lost while it ran"))?;
+        let status = child.wait().with_context(|| format!("cannot wait for `{program}`"))?;
         if !status.success() {
             self.bar.finish_and_clear();
-            bail!("could not {}: `{program}` ended with {status}. The end of what it said:\n{}", self.name, Vec::from(tail).join("\n"));
+            bail!("could not {}: `{program}` ended with {status}. Last lines of its output:\n{}", self.name, Vec::from(tail).join("\n"));
         }
         self.done("");
         Ok(())

@@ -31,7 +31,7 @@ const PACKAGES: [&str; 12] = [
 ];
 
 /// Environment variables that would break a build with the other compiler.
-const LEADS_ASTRAY: [&str; 10] = [
+const CONFLICTING_ENV: [&str; 10] = [
     "RUSTUP_TOOLCHAIN",
     "RUSTC_WRAPPER",
     "RUSTC_WORKSPACE_WRAPPER",
@@ -57,7 +57,7 @@ impl Toolchain {
         match self {
             Self::Rustup => {
                 let mut cargo = cargo();
-                LEADS_ASTRAY.iter().filter(|name| **name != "RUSTUP_TOOLCHAIN").for_each(|name| _ = cargo.env_remove(name));
+                CONFLICTING_ENV.iter().filter(|name| **name != "RUSTUP_TOOLCHAIN").for_each(|name| _ = cargo.env_remove(name));
                 cargo
             }
             Self::Debian(root) => debian_cargo(root),
@@ -72,17 +72,17 @@ impl Toolchain {
 /// Returns an error that says what to install if no compiler is available.
 pub fn find() -> Result<Toolchain> {
     match std::env::var("PICKET_WASM_TOOLCHAIN").as_deref() {
-        Ok("rustup") => rustup().context("PICKET_WASM_TOOLCHAIN=rustup was asked for"),
-        Ok("debian") => debian().context("PICKET_WASM_TOOLCHAIN=debian was asked for"),
+        Ok("rustup") => rustup().context("PICKET_WASM_TOOLCHAIN=rustup is set"),
+        Ok("debian") => debian().context("PICKET_WASM_TOOLCHAIN=debian is set"),
         Ok("") | Err(_) => rustup().or_else(|of_rustup| {
             debian().with_context(|| {
                 format!(
-                    "no compiler for {TARGET}: {of_rustup:#}, and Debian's packages could not be had. \
+                    "no compiler for {TARGET}: {of_rustup:#}, and Debian's packages are unavailable. \
                      Install the target (`rustup target add {TARGET}`, or your system's package for it), then try again"
                 )
             })
         }),
-        Ok(other) => bail!("PICKET_WASM_TOOLCHAIN is `{other}`; it may be `rustup` or `debian`"),
+        Ok(other) => bail!("PICKET_WASM_TOOLCHAIN is `{other}`; expected `rustup` or `debian`"),
     }
 }
 
@@ -100,10 +100,10 @@ fn rustup() -> Result<Toolchain> {
 fn target_is_installed() -> bool {
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let Ok(out) = Command::new(rustc).args(["--print", "target-libdir", "--target", TARGET]).output() else { return false };
-    holds_std(Path::new(String::from_utf8_lossy(&out.stdout).trim()))
+    contains_std(Path::new(String::from_utf8_lossy(&out.stdout).trim()))
 }
 
-fn holds_std(folder: &Path) -> bool {
+fn contains_std(folder: &Path) -> bool {
     fs::read_dir(folder).is_ok_and(|mut files| files.any(|file| file.is_ok_and(|f| is_std(&f.path()))))
 }
 
@@ -120,7 +120,7 @@ fn cache() -> Result<PathBuf> {
 
 fn debian() -> Result<Toolchain> {
     let cache = cache()?;
-    fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
+    fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
     let lock = fs::File::create(cache.join("lock")).with_context(|| format!("cannot write in {}", cache.display()))?;
     // Two builds at the same time would overwrite each other's files.
     lock.lock().context("cannot lock the compiler's cache folder")?;
@@ -129,7 +129,7 @@ fn debian() -> Result<Toolchain> {
         unpack(&cache, &root)?;
     }
     let libraries = root.join("usr/lib/rustlib").join(TARGET).join("lib");
-    if !holds_std(&libraries) {
+    if !contains_std(&libraries) {
         build_std(&cache, &root, &libraries)?;
     }
     Ok(Toolchain::Debian(root))
@@ -140,15 +140,15 @@ fn unpack(cache: &Path, root: &Path) -> Result<()> {
     fs::create_dir_all(&packages)?;
     download(&packages)?;
     let step = Step::begin("unpack Debian's WebAssembly compiler");
-    let half = cache.join("root.new");
-    super::empty(&half)?;
+    let staging = cache.join("root.new");
+    super::reset_folder(&staging)?;
     for package in super::read_dir(&packages)? {
-        let done = Command::new("dpkg-deb").arg("-x").arg(&package).arg(&half).output().context("cannot start dpkg-deb")?;
+        let done = Command::new("dpkg-deb").arg("-x").arg(&package).arg(&staging).output().context("cannot start dpkg-deb")?;
         if !done.status.success() {
             bail!("cannot unpack {}: {}", package.display(), String::from_utf8_lossy(&done.stderr).trim());
         }
     }
-    fs::rename(&half, root).with_context(|| format!("cannot move the compiler to {}", root.display()))?;
+    fs::rename(&staging, root).with_context(|| format!("cannot move the compiler to {}", root.display()))?;
     // This frees 147 MB.
     fs::remove_dir_all(&packages)?;
     step.done("");
@@ -180,7 +180,7 @@ fn debian_cargo(root: &Path) -> Command {
     let libraries = library_path(&usr);
     let runs = Command::new(&theirs).arg("--version").env("LD_LIBRARY_PATH", &libraries).output().is_ok_and(|out| out.status.success());
     let mut cargo = if runs { Command::new(theirs) } else { cargo() };
-    for name in LEADS_ASTRAY {
+    for name in CONFLICTING_ENV {
         cargo.env_remove(name);
     }
     cargo
@@ -206,7 +206,7 @@ fn library_path(usr: &Path) -> OsString {
 fn build_std(cache: &Path, root: &Path, libraries: &Path) -> Result<()> {
     let step = Step::begin("compile Rust's standard library for WebAssembly");
     let hello = cache.join("hello");
-    super::empty(&hello)?;
+    super::reset_folder(&hello)?;
     fs::create_dir_all(hello.join("src"))?;
     let manifest = "[package]\nname = \"hello\"\nversion = \"0.0.0\"\nedition = \"2021\"\n\n[workspace]\n\n\
         [profile.release]\nopt-level = \"z\"\npanic = \"abort\"\n";
@@ -216,18 +216,18 @@ fn build_std(cache: &Path, root: &Path, libraries: &Path) -> Result<()> {
     cargo.current_dir(&hello).args(["build", "--release", "--target", TARGET, "-Z", "build-std=std,panic_abort"]);
     cargo.arg("--target-dir").arg(hello.join("target"));
     step.run(cargo, "once, about a minute")?;
-    let half = libraries.with_extension("new");
-    super::empty(&half)?;
+    let staging = libraries.with_extension("new");
+    super::reset_folder(&staging)?;
     for file in super::read_dir(&hello.join("target").join(TARGET).join("release/deps"))? {
         let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if name.starts_with("lib") && (name.ends_with(".rlib") || name.ends_with(".rmeta")) {
-            fs::copy(&file, half.join(name))?;
+            fs::copy(&file, staging.join(name))?;
         }
     }
     if libraries.exists() {
         fs::remove_dir_all(libraries)?;
     }
-    fs::rename(&half, libraries).with_context(|| format!("cannot put the standard library at {}", libraries.display()))?;
+    fs::rename(&staging, libraries).with_context(|| format!("cannot put the standard library at {}", libraries.display()))?;
     fs::remove_dir_all(&hello)?;
     Ok(())
 }

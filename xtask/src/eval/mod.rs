@@ -8,30 +8,30 @@ use crate::bench::{build, machine};
 use crate::{document, model};
 use anyhow::{Context as _, bail};
 use clap::Args;
-use sections::{Section, Sets, sections};
+use sections::{Section, EvalInputs, sections};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
 
-/// What to measure, on what.
+/// Options of the evaluation.
 #[derive(Args)]
 pub struct EvalOptions {
-    /// The public sets: a folder with `nab`, `petshop`, `nezha`, `itbench` and `runbooks`. What is not there is left out, and said.
+    /// Folder with the public data sets `nab`, `petshop`, `nezha`, `itbench` and `runbooks`. Missing sets are reported and skipped.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Only these parts: nab, petshop, nezha, itbench, retrieval, scenarios, emitters, quiet.
+    /// Run only these parts: nab, petshop, nezha, itbench, retrieval, scenarios, emitters, quiet.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Runs of the scenarios.
+    /// Number of runs per scenario.
     #[arg(long, default_value_t = 20)]
     seeds: u64,
-    /// Their first seed.
+    /// First seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Cargo's profile.
+    /// Cargo profile.
     #[arg(long, default_value = "release", env = "PICKET_BENCH_PROFILE")]
     profile: String,
-    /// Writes the tables into this document, in place of those that are there.
+    /// Replace the tables in this file with the results.
     #[arg(long, value_name = "FILE")]
     write: Option<PathBuf>,
 }
@@ -42,7 +42,7 @@ pub struct EvalOptions {
 /// Returns an error that names what could not be built or which evaluation failed. Tables that were
 /// finished before it are already written.
 pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
-    let wanted = chosen(options)?;
+    let wanted = select_sections(options)?;
     let programs = build::build(&options.profile)?;
     let model = model::ensure()?;
     let on = machine::describe(&programs.target)?;
@@ -81,18 +81,18 @@ fn revision() -> String {
     if changed { format!("{commit} with changes") } else { commit }
 }
 
-fn chosen(options: &EvalOptions) -> anyhow::Result<Vec<Section>> {
-    let sets = Sets { data: options.data.as_deref(), seeds: options.seeds, from: options.from };
-    let all = sections(&sets);
+fn select_sections(options: &EvalOptions) -> anyhow::Result<Vec<Section>> {
+    let inputs = EvalInputs { data: options.data.as_deref(), seeds: options.seeds, from: options.from };
+    let all = sections(&inputs);
     if let Some(unknown) = options.only.iter().find(|name| !all.iter().any(|section| section.name == name.as_str())) {
         let names: Vec<_> = all.iter().map(|section| section.name).collect();
-        bail!("there is no part `{unknown}`; there are {}", names.join(", "));
+        bail!("unknown part `{unknown}`; expected one of: {}", names.join(", "));
     }
     let wanted = all.into_iter().filter(|section| options.only.is_empty() || options.only.iter().any(|name| name == section.name));
     let (able, missing): (Vec<_>, Vec<_>) = wanted.partition(|section| section.needs.as_ref().is_none_or(|path| path.exists()));
     for section in missing {
         let path = section.needs.map(|path| path.display().to_string()).unwrap_or_default();
-        println!("{} is left out: {path} is not there (--data names the folder that holds it)", section.name);
+        println!("skipping {}: {path} does not exist (set --data to the folder that contains it)", section.name);
     }
     Ok(able)
 }
@@ -107,16 +107,16 @@ mod tests {
     }
 
     #[test]
-    fn without_the_public_sets_the_simulated_parts_are_left() {
-        let names: Vec<_> = chosen(&options(&[])).unwrap().iter().map(|section| section.name).collect();
+    fn skips_sections_without_data() {
+        let names: Vec<_> = select_sections(&options(&[])).unwrap().iter().map(|section| section.name).collect();
         assert_eq!(names, ["scenarios", "emitters", "quiet"]);
-        assert!(chosen(&options(&["everything"])).is_err());
+        assert!(select_sections(&options(&["everything"])).is_err());
     }
 
     #[test]
-    fn the_document_has_a_place_for_every_part() {
+    fn document_has_markers_for_every_section() {
         let document = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/evaluation.md")).unwrap();
-        for section in sections(&Sets { data: None, seeds: 1, from: 1 }) {
+        for section in sections(&EvalInputs { data: None, seeds: 1, from: 1 }) {
             for mark in ["begin", "end"] {
                 let line = format!("<!-- {mark}: cargo xtask eval {} -->", section.name);
                 assert!(document.contains(&line), "{line}");

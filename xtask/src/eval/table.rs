@@ -1,6 +1,6 @@
 //! Formats a section's table.
 
-use super::sections::{Column, Section, Show};
+use super::sections::{Column, Section, CellFormat};
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub struct Row {
 pub fn markdown(section: &Section, rows: &[Row], machine: &str, profile: &str, revision: &str) -> String {
     let mut text = String::new();
     for run in &section.runs {
-        _ = writeln!(text, "    picket {}", anonymous(&run.arguments, section));
+        _ = writeln!(text, "    picket {}", redact_data_path(&run.arguments, section));
     }
     _ = writeln!(text, "\nRevision {revision}, profile {profile}. Machine: {machine}.\n");
     let heads: Vec<_> = section.columns.iter().map(|column| column.head).collect();
@@ -31,7 +31,7 @@ pub fn markdown(section: &Section, rows: &[Row], machine: &str, profile: &str, r
 
 /// Replaces the path of the data folder with `DIR`, because the user's paths do
 /// not belong in a document.
-fn anonymous(arguments: &[String], section: &Section) -> String {
+fn redact_data_path(arguments: &[String], section: &Section) -> String {
     let folder = section.needs.as_ref().and_then(|path| path.parent()).map(|path| path.to_string_lossy().into_owned());
     let shown = |text: &String| folder.as_ref().filter(|f| !f.is_empty()).map_or_else(|| text.clone(), |f| text.replace(f.as_str(), "DIR"));
     arguments.iter().map(shown).collect::<Vec<_>>().join(" ")
@@ -43,9 +43,9 @@ fn cell(column: &Column, report: &Value) -> String {
         value(key).and_then(Value::as_f64).map_or_else(|| "-".to_owned(), |number| format!("{number:.decimals$}"))
     };
     match column.show {
-        Show::Number(key, decimals) => number(key, decimals),
-        Show::Of(part, whole) => format!("{} of {}", number(part, 0), number(whole, 0)),
-        Show::Sum(key) => {
+        CellFormat::Number(key, decimals) => number(key, decimals),
+        CellFormat::Of(part, whole) => format!("{} of {}", number(part, 0), number(whole, 0)),
+        CellFormat::Sum(key) => {
             let all = value(key).and_then(Value::as_object);
             all.map_or_else(|| "-".to_owned(), |all| all.values().filter_map(Value::as_u64).sum::<u64>().to_string())
         }
@@ -59,17 +59,17 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_row_shows_every_column_and_a_dash_for_what_was_not_measured() {
+    fn formats_columns_and_missing_values() {
         let section = Section {
             name: "x",
             needs: Some("/somewhere/sets/nab".into()),
             runs: vec![Run { label: "one".into(), arguments: vec!["eval".into(), "--data".into(), "/somewhere/sets/nab".into()] }],
             columns: vec![
-                Column { head: "a", show: Show::Number("a", 2) },
-                Column { head: "b", show: Show::Of("part", "whole") },
-                Column { head: "c", show: Show::Sum("violations") },
-                Column { head: "d", show: Show::Number("/list/1", 0) },
-                Column { head: "e", show: Show::Number("none", 0) },
+                Column { head: "a", show: CellFormat::Number("a", 2) },
+                Column { head: "b", show: CellFormat::Of("part", "whole") },
+                Column { head: "c", show: CellFormat::Sum("violations") },
+                Column { head: "d", show: CellFormat::Number("/list/1", 0) },
+                Column { head: "e", show: CellFormat::Number("none", 0) },
             ],
         };
         let report = json!({"a": 0.126, "part": 3, "whole": 4, "violations": {"I1": 2, "I2": 1}, "list": [1, 9], "none": null});
