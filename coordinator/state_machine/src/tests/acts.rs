@@ -211,7 +211,7 @@ impl CheckedWorld {
             let action = is.work.action();
             let known = &self.w.facts.services[&action.service];
             let last = known.kept_ready == Some(0) && action.kind() != RemediationKind::Quarantine;
-            assert!(is.approved_by.is_some() || (known.guard == Guard::Free && !last), "{} was claimed and nobody was asked (I13)", is.id);
+            assert!(is.approved_by.is_some() || (known.guard == Guard::Free && !last), "{} was claimed without approval (I13)", is.id);
         }
     }
 
@@ -225,7 +225,7 @@ impl CheckedWorld {
             // earlier.
             let let_go = is.history.iter().rev().nth(1).filter(|(_, state)| *state == EntryState::Inconclusive && is.cost_pods > 0);
             let released = let_go.map(|(at, _)| self.released_at.map_or(*at, |before| before.max(*at)));
-            assert!(released.is_none_or(|at| self.w.facts.echo > at), "{id} asks anew on facts from before a release");
+            assert!(released.is_none_or(|at| self.w.facts.echo > at), "{id} reserved budget using facts from before a release");
         }
         for was in before.values().filter(|was| was.holds_budget() && was.claim.is_some() && was.cost_pods > 0) {
             let is = self.w.state.entry(&was.id);
@@ -330,7 +330,7 @@ impl CheckedWorld {
         let status = self.w.state.status();
         if let Ok(body) = self.w.try_claim(claim) {
             assert!(!old_epoch, "a deposed actuator claimed {id} (I6)");
-            assert_eq!(body.token.restore_epoch(), status.restore_epoch, "a permit of another life was claimed (I9)");
+            assert_eq!(body.token.restore_epoch(), status.restore_epoch, "a permit from before the restore was claimed (I9)");
             assert_eq!(status.restore, None, "claimed before the release");
             self.claims.push(JournaledAct { token: body.token, ..self.w.journaled(id, None) });
         }
@@ -574,7 +574,7 @@ impl CheckedWorld {
                     assert_eq!(self.w.send(&actuator(), said), Reply::Done);
                     for act in acts.iter().filter(|a| !matches!(a.report, Some(Report::NoEffect { .. }))) {
                         let known = self.w.state.entry(&act.claim.entry).is_some_and(|e| e.claim.is_some());
-                        assert!(known, "{} was claimed, its journal says so, and nobody is asked (I10)", act.claim.entry);
+                        assert!(known, "{} is claimed in the journal but does not page (I10)", act.claim.entry);
                     }
                 }
                 self.raise_fence();

@@ -97,13 +97,13 @@ fn two_person_rule_needs_two_approvers() {
     assert_eq!(approve(&mut w, &id), Reply::Decided { entry: id.clone(), ruling: Ruling::AwaitingApproval });
     let entry = w.entry(&id);
     assert_eq!((entry.first_approved_by.as_deref(), entry.approved_by.as_deref()), (Some("human:kim"), None));
-    assert_eq!((w.at(&id), entry.deadline), (S::AwaitingApproval, deadline), "the first yes gains no time");
+    assert_eq!((w.at(&id), entry.deadline), (S::AwaitingApproval, deadline), "the first approval does not extend the deadline");
     assert_eq!(rules(approve(&mut w, &id)), [L::NotAllowed], "the same person again");
-    assert_eq!(rules(refresh(&mut w, &id)), [L::NotAllowed], "half a consent is none");
+    assert_eq!(rules(refresh(&mut w, &id)), [L::NotAllowed], "one of two approvals is not enough");
     let (digest, stop_epoch) = (w.entry(&id).digest, w.state.status().stop.epoch);
     let second = Principal::Human("lee".into());
     let other = Command::Approve { entry: id.clone(), digest: Digest::of(b"another"), stop_epoch };
-    assert_eq!(rules(w.send(&second, other)), [L::NotAllowed], "the second yes is to the same digest");
+    assert_eq!(rules(w.send(&second, other)), [L::NotAllowed], "both approvals must name the same digest");
     assert_eq!(w.send(&second, Command::Approve { entry: id.clone(), digest, stop_epoch }), Reply::Done);
     w.read();
     assert_eq!(refresh(&mut w, &id), Reply::Decided { entry: id.clone(), ruling: Ruling::Permitted });

@@ -80,9 +80,9 @@ fn bounds_token_counter() {
     full(acquire(&mut w, 0), "tokens");
     full(w.send(&observer(), Command::Register), "tokens");
     w.grade(&id, regressed());
-    assert_eq!(w.at(&w.entry(&id).child.unwrap()), S::Permitted, "what is under way still finds one");
+    assert_eq!(w.at(&w.entry(&id).child.unwrap()), S::Permitted, "actions in progress still get tokens");
     let state = w.state.clone().restore(&RestoreOrder { by: human(), restore_epoch: 1, at: w.now }).unwrap();
-    assert!(!state.tokens.are_spent());
+    assert!(!state.tokens.is_exhausted());
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn bounds_open_entries_and_histories() {
         }
     };
     full(refused, "history");
-    assert!((64..=66).contains(&w.entry(&id).history.len()), "one way round is two states");
+    assert!((64..=66).contains(&w.entry(&id).history.len()), "each attempt adds two states");
     assert_eq!(w.send(&human(), Command::Resolve { entry: id, resolution: Resolution::Settled }), Reply::Done);
 }
 
@@ -186,7 +186,7 @@ fn bounds_cached_answers() {
     }
     full(send(&mut w, &person(1), 20), "requests_max");
     for n in 0..20 - kept {
-        assert_eq!(rules(send(&mut w, &person(2), n)), [L::NotAllowed], "nobody's bound is another's");
+        assert_eq!(rules(send(&mut w, &person(2), n)), [L::NotAllowed], "each principal has its own limit");
     }
     full(send(&mut w, &person(3), 0), "requests_total_max");
     // A client that confirms its answers makes room for new ones.

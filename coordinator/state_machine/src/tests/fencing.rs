@@ -70,7 +70,7 @@ fn repeated_cannot_tell_report_confirms_fence() {
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
     let late = Command::Report { entry: id.clone(), actuator_epoch: deposed, report: cannot_tell(true) };
-    assert_eq!(rules(w.send(&actuator(), late)), [L::NotAllowed], "only the actuator in office raises fences");
+    assert_eq!(rules(w.send(&actuator(), late)), [L::NotAllowed], "only the current actuator raises fences");
     assert_eq!(w.report(&id, cannot_tell(true)), Reply::Done);
     assert!(w.leases().is_empty() && w.entry(&id).is_over());
 }
@@ -101,7 +101,7 @@ fn a_second_undo_waits_for_the_fence_of_the_first() {
     assert_eq!(rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), child.to_string())]);
     w.report(&child, cannot_tell(true));
-    assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())], "the scope goes back to the act that it takes back");
+    assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())], "the scope returns to the parent");
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
 

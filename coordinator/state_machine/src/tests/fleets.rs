@@ -49,8 +49,8 @@ fn planned_action() -> impl Strategy<Value = PlannedAction> {
     })
 }
 
-fn proposal(wish: &PlannedAction, service: ServiceId, pods: &Pods) -> Proposal {
-    let made = match wish.kind {
+fn proposal(plan: &PlannedAction, service: ServiceId, pods: &Pods) -> Proposal {
+    let made = match plan.kind {
         0 => limit(service),
         1 => restart(service),
         2 => resize(service),
@@ -63,7 +63,7 @@ fn proposal(wish: &PlannedAction, service: ServiceId, pods: &Pods) -> Proposal {
             scale
         }
     };
-    Proposal { confidence: wish.confidence, ..made }
+    Proposal { confidence: plan.confidence, ..made }
 }
 
 /// Returns the pods that the action makes unavailable, by docs/protocol.md, "Limits".
@@ -124,14 +124,14 @@ proptest! {
     fn no_sequence_of_proposals_exceeds_the_budget(
         thousandths in 0u32..=250,
         fleet in prop::collection::vec(pods(), 1..60),
-        wishes in prop::collection::vec(planned_action(), 1..80),
+        plans in prop::collection::vec(planned_action(), 1..80),
     ) {
         let mut w = world(&fleet, thousandths);
         let mut account = Account { fleet: fleet.clone(), thousandths, open: Vec::new() };
-        for wish in wishes {
-            let n = wish.service.index(fleet.len());
-            let proposal = proposal(&wish, at(n), &fleet[n]);
-            if !wish.confidence.is_finite() {
+        for plan in plans {
+            let n = plan.service.index(fleet.len());
+            let proposal = proposal(&plan, at(n), &fleet[n]);
+            if !plan.confidence.is_finite() {
                 let who = Principal::Agent(proposal.agent);
                 prop_assert_eq!(rules(w.send(&who, Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
                 continue;
@@ -140,9 +140,9 @@ proptest! {
             if ruling != Ruling::Permitted {
                 continue;
             }
-            account.open.push((id.clone(), n, cost(wish.kind, &fleet[n])));
+            account.open.push((id.clone(), n, cost(plan.kind, &fleet[n])));
             account.holds();
-            if wish.goes > 0 && w.try_claim(w.claim_of(&id)).is_ok() && wish.goes > 1 {
+            if plan.goes > 0 && w.try_claim(w.claim_of(&id)).is_ok() && plan.goes > 1 {
                 w.report(&id, applied());
                 w.grade(&id, recovered());
                 account.open.retain(|(open, ..)| *open != id);

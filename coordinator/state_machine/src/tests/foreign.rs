@@ -30,7 +30,7 @@ fn operator_change_judges_shadowed_action_once() {
     assert_eq!((kept.by.as_str(), kept.at), ("kubectl-rollout", w.now), "on record with its source and the coordinator's time");
     let again = evidence(&w, &id, false);
     assert_eq!(w.send(&observer(), again), Reply::Done);
-    assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 1), "told twice, counted once");
+    assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 1), "repeated evidence counts once");
     let adjudication = Adjudication {
         incident: w.entry(&id).proposal.incident.clone(),
         agent: AgentKind::Sre,

@@ -23,13 +23,13 @@ fn propose_permit_claim_apply_recover() {
     let key = SigningKey::from_bytes(&[7; 32]);
     let permit = permit_for(&w.state, &id, &key).unwrap();
     let claim = w.claim(&id);
-    assert!(permit_for(&w.state, &id, &key).is_none(), "a claimed permit is no leave any more");
+    assert!(permit_for(&w.state, &id, &key).is_none(), "a claimed permit is no longer available");
     let Answer::Claimed { confirmation } = sign_answer(&w.state, &Reply::Claimed { claim: claim.clone() }, &key) else { panic!() };
     let claimed = ClaimedAction::confirm(&permit, &confirmation, w.actuator, &key.verifying_key()).unwrap();
     assert_eq!(claimed.token(), claim.token);
     assert_eq!(claim.act_deadline, w.now.plus_ms(30_000));
     assert_eq!(w.report(&id, applied()), Reply::Done);
-    assert_eq!(w.report(&id, applied()), Reply::Done, "the same report again is no news");
+    assert_eq!(w.report(&id, applied()), Reply::Done, "a repeated report changes nothing");
     assert_eq!(w.grade(&id, recovered()), Reply::Done);
     let states: Vec<_> = w.entry(&id).history.into_iter().map(|(_, s)| s).collect();
     assert_eq!(states, [S::Permitted, S::Claimed, S::Observing, S::Settled]);
@@ -75,7 +75,7 @@ fn a_retried_proposal_gets_its_entry_and_permit_again() {
     let sre = Principal::Agent(AgentKind::Sre);
     let first = w.send(&sre, Command::Propose { proposal: Box::new(proposal.clone()) });
     let again = w.send(&sre, Command::Propose { proposal: Box::new(proposal) });
-    assert_eq!(first, again, "another request id, the same wish");
+    assert_eq!(first, again, "another request id, the same proposal");
     let key = SigningKey::from_bytes(&[7; 32]);
     let Answer::Decided { entry, decision: Decision::Permitted { permit } } = sign_answer(&w.state, &first, &key) else { panic!() };
     w.claim(&entry);

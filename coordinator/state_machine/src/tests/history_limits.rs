@@ -127,8 +127,8 @@ fn opposite_action_within_hour_needs_approval() {
     // The FinOps agent wants to lower what the SRE agent has raised.
     let (id, ruling) = w.propose(resize(service("shop", 2)));
     assert_eq!(ruling, Ruling::AwaitingApproval);
-    assert_eq!(w.entry(&id).violations[0].rule, L::Oscillation, "whoever is asked can see why");
-    assert_eq!(w.propose(resize(service("pay", 3))).1, Ruling::Permitted, "another service is another matter");
+    assert_eq!(w.entry(&id).violations[0].rule, L::Oscillation, "the approver sees the reason");
+    assert_eq!(w.propose(resize(service("pay", 3))).1, Ruling::Permitted, "other services are unaffected");
     ended(&mut w, scale(4, 6), recovered());
     w.after_ms(400_000);
     w.read();
@@ -136,7 +136,7 @@ fn opposite_action_within_hour_needs_approval() {
     w.after_ms(HOUR_MS);
     w.read();
     assert_eq!(w.at(&again), S::Expired);
-    assert_eq!(w.propose(resize(service("shop", 2))).1, Ruling::Permitted, "an hour later it is no quarrel");
+    assert_eq!(w.propose(resize(service("shop", 2))).1, Ruling::Permitted, "no oscillation after an hour");
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn slow_leader_clock_does_not_extend_leases() {
     w.after_ms(9_999);
     assert!(w.state.lease(&scope()).is_some());
     w.after_ms(1);
-    assert!(w.state.lease(&scope()).is_none(), "an hour behind, and yet ten seconds are ten seconds");
+    assert!(w.state.lease(&scope()).is_none(), "the TTL is unchanged although the leader is an hour behind");
 }
 
 #[test]

@@ -71,7 +71,7 @@ fn records_outcomes_of_stated_probabilities() {
     let judged = sre(&w).reliability.judged();
     assert_eq!((judged.len(), judged.iter().filter(|j| j.right).count()), (2, 1), "an episode counts once");
     w.send(&human(), Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() });
-    assert!(sre(&w).reliability.judged().is_empty(), "another model's word is another matter");
+    assert!(sre(&w).reliability.judged().is_empty(), "calibration restarts with a new model");
 }
 
 #[test]

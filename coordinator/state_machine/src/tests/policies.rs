@@ -58,11 +58,11 @@ fn denies_proposal_not_evaluated_against_rules() {
         other => panic!("{other:?}"),
     };
     let rules: Vec<L> = denied(w.send(&sre, Command::Propose { proposal: Box::new(one) }));
-    assert_eq!(rules, [L::UserPolicy], "nobody asked them");
+    assert_eq!(rules, [L::UserPolicy], "the rules were not evaluated");
     let said = ruled(&w, &two, false, 1);
     assert_eq!(denied(w.send(&sre, said)), [L::UserPolicy]);
     let said = ruled(&w, &three, true, 0);
-    assert_eq!(denied(w.send(&sre, said)), [L::StaleEvidence], "they were asked in an earlier policy");
+    assert_eq!(denied(w.send(&sre, said)), [L::StaleEvidence], "evaluated under an earlier policy");
     let said = ruled(&w, &four, true, 1);
     let Reply::Decided { entry, ruling: Ruling::Permitted } = w.send(&sre, said) else { panic!() };
     let asked = w.entry(&entry).asked.unwrap();
@@ -115,7 +115,7 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
     assert_eq!((w.at(&barred), w.at(&free)), (S::Cancelled, S::Permitted));
     assert_eq!(w.propose(limit(service("pay", 2))).1, crate::Ruling::Shadowed);
     set(&mut w, Policy { caps: vec![cap("shop", Phase::Assist), cap("pay", Phase::Autonomous)], ..policy(2) });
-    assert_eq!(w.try_claim(w.claim_of(&free)), Err(vec![L::NotAllowed]), "it needs a yes now");
+    assert_eq!(w.try_claim(w.claim_of(&free)), Err(vec![L::NotAllowed]), "it needs approval now");
     let id = w.permitted(limit(service("pay", 2)));
     w.claim(&id);
     let mut w = World::with(settings(), Phase::Assist);

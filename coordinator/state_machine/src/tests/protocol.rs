@@ -64,7 +64,7 @@ fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_by_echo() {
     assert_eq!(post(&mut w, epoch, 9, now), Reply::Done);
     assert_eq!(rules(post(&mut w, epoch, 9, now)), [L::StaleFacts]);
     assert_eq!(rules(post(&mut w, epoch, 8, now)), [L::StaleFacts]);
-    assert_eq!(rules(post(&mut w, epoch, 10, now.plus_ms(1))), [L::Malformed], "an echo of a time that has not been");
+    assert_eq!(rules(post(&mut w, epoch, 10, now.plus_ms(1))), [L::Malformed], "an echo from the future");
     let next = w.register(&observer());
     assert_eq!(rules(post(&mut w, epoch, 11, now)), [L::NotAllowed], "a deposed observer");
     assert_eq!(post(&mut w, next, 1, now.plus_ms(-10_001)), Reply::Done);

@@ -66,7 +66,7 @@ fn restore_raises_all_counters() {
     assert_eq!((status.restore_epoch, status.stop.set, status.stop.by.as_str()), (1, true, "human:kim"));
     assert!(status.stop.epoch > permit.stop_epoch && status.revision > lost.state.revision());
     assert!(status.stop.fence_token > permit.tokens.values().max().copied().unwrap());
-    assert!(w.state.changes_after(lost.state.revision(), 10).1, "watchers of the lost life start over");
+    assert!(w.state.changes_after(lost.state.revision(), 10).1, "watchers start over after a restore");
     register(&mut w);
     assert!(w.observer > lost.actuator && w.actuator >= FencingToken::new(1, 0).0);
     let (entry, ruling) = w.propose(limit(service("shop", 2)));
@@ -108,7 +108,7 @@ fn a_release_waits_for_fences_journals_and_time() {
     assert_eq!(fence(&mut w), Reply::Done);
     assert_eq!(w.state.status().restore.unwrap().fences_missing, vec![]);
     assert_eq!(upload(&mut w, vec![]), Reply::Done);
-    assert_eq!(rules(w.resume()), [L::Restoring], "cooldown and act deadline of the lost life");
+    assert_eq!(rules(w.resume()), [L::Restoring], "cooldown and action deadline from before the restore");
     w.after_ms(5 * 60_000 + 29_999);
     assert_eq!(rules(w.resume()), [L::Restoring]);
     w.after_ms(1);

@@ -87,7 +87,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
     w.register(&Principal::Observer("north".into()));
     let id = w.permitted(limit(service("shop", 1)));
     let token = w.claim(&id).token;
-    assert!(!w.state.status().stop.stopping && w.state.status().stop.fences_missing.is_empty(), "nobody asks before the first STOP");
+    assert!(!w.state.status().stop.stopping && w.state.status().stop.fences_missing.is_empty(), "no fence is needed before the first STOP");
     w.stop(false);
     let shown = w.state.status().stop;
     assert!(shown.stopping && shown.fence_token > token);
@@ -101,7 +101,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
     w.report(&id, applied());
     assert!(!w.state.status().stop.stopping);
     w.stop(false);
-    assert_eq!(w.state.status().stop.fences_missing, vec![CLUSTER.into()], "every STOP asks anew");
+    assert_eq!(w.state.status().stop.fences_missing, vec![CLUSTER.into()], "every STOP needs new fences");
     w.resume();
     assert_eq!((w.state.status().stop.stopping, w.state.status().stop.released_by.as_str()), (false, "human:kim"));
 }
@@ -141,7 +141,7 @@ fn rejects_consent_from_before_stop() {
     assert_eq!(w.undo(&observing), Reply::Done);
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
     let lower = Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Observe, stop_epoch: 0, why: String::new() };
-    assert_eq!(w.send(&human(), lower), Reply::Done, "what only holds back needs no stop epoch");
+    assert_eq!(w.send(&human(), lower), Reply::Done, "restrictive commands need no stop epoch");
 }
 
 #[test]

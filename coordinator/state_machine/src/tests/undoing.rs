@@ -84,13 +84,13 @@ fn operator_can_undo_inconclusive_action() {
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, Outcome::Inconclusive { why: "no data".into() });
     assert_eq!((w.at(&id), w.leases().len()), (S::Inconclusive, 0));
-    assert_eq!(rules(w.undo(&id)), [L::StaleFacts], "it asks for its budget anew: on facts from after the release");
+    assert_eq!(rules(w.undo(&id)), [L::StaleFacts], "a new reservation needs facts from after the release");
     let other = w.propose(resize(service("shop", 2))).0;
     w.read();
     assert_eq!(w.at(&other), S::Permitted);
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
-    assert_eq!((w.at(&id), w.at(&child)), (S::Undoing, S::Queued), "its scope is another's meanwhile");
+    assert_eq!((w.at(&id), w.at(&child)), (S::Undoing, S::Queued), "another entry holds its scope");
     w.after_ms(5_000);
     assert_eq!((w.at(&other), w.at(&child)), (S::Cancelled, S::Permitted), "an undo preempts what is only permitted");
 }
@@ -120,7 +120,7 @@ fn operator_can_undo_settled_action() {
     w.grade(&child, recovered());
     w.read();
     assert_eq!((w.at(&id), w.at(&child)), (S::Settled, S::Settled));
-    assert_eq!(rules(w.undo(&id)), [L::NotAllowed], "it is taken back already");
+    assert_eq!(rules(w.undo(&id)), [L::NotAllowed], "it is already undone");
     assert_eq!(rules(w.undo(&child)), [L::NotAllowed], "an undo is not undone");
 }
 
@@ -175,7 +175,7 @@ fn late_regression_pages_when_undo_fails() {
     w.read();
     assert_eq!(w.grade(&id, regressed()), Reply::Done);
     let child = w.entry(&id).child.unwrap();
-    assert!(!w.entry(&id).paging, "picket takes it back itself");
+    assert!(!w.entry(&id).paging, "it is undone automatically");
     w.claim(&child);
     w.report(&child, Report::NoEffect { why: "somebody else has changed it".into() });
     let entry = w.entry(&id);

@@ -56,7 +56,7 @@ fn withdrawn_undo_pages_immediately() {
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, regressed());
     let (child, epoch) = (w.entry(&id).child.unwrap(), w.actuator);
-    assert_eq!(rules(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &child, 0)), [L::NotAllowed], "it is no wish of an agent");
+    assert_eq!(rules(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &child, 0)), [L::NotAllowed], "an agent cannot withdraw an undo");
     assert_eq!(withdraw(&mut w, &actuator(), &child, epoch), Reply::Done);
     assert_eq!((w.at(&child), w.at(&id), w.entry(&id).paging), (S::Cancelled, S::UndoFailed, true));
 }
