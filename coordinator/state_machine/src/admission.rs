@@ -5,11 +5,9 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{bounds, budget, history_limits, cooldown, guard, phase, restore};
+use crate::{bounds, budget, cooldown, guard, history_limits, phase, restore_gate};
 use picket_core::invariants::Invariant;
-use picket_core::limits::{
-    LimitRule, RolloutCost, Violation, check_age, check_budget, check_confidence, check_cooldown, check_target, cost_pods,
-};
+use picket_core::limits::{LimitRule, RolloutCost, Violation, check_age, check_budget, check_confidence, check_cooldown, check_target, cost_pods};
 use picket_core::phase::Phase;
 use picket_core::severity::{Severity, severity};
 
@@ -79,7 +77,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     let now = state.now();
     let rules = &state.settings.limits;
     let mut broken = Vec::new();
-    broken.extend(restore::blocking_violation(state));
+    broken.extend(restore_gate::blocking_violation(state));
     if state.stop.set && !(entry.is_undo() && state.stop.keep_undos) && !is_planted(Fault::ClaimWithoutStopEpoch) {
         broken.push(Violation::new(LimitRule::Stopped, Some(Invariant::I9), format!("STOP was pressed by {}", state.stop.by)));
     }

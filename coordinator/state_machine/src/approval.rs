@@ -1,11 +1,11 @@
 //! Approvals and denials by people. After an approval the agent reads its evidence again.
 
-use crate::authority;
+use crate::entry::Approval;
 use crate::planted::{Fault, is_planted};
 use crate::propose::decision_reply;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{admission, denials, entry::Approval, ledger, permitted, phase, queue, stop};
+use crate::{admission, authority, denials, ledger, permitted, phase, queue};
 use picket_core::action::Digest;
 use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -27,7 +27,7 @@ pub(crate) fn approve(state: &mut State, who: &Principal, id: &EntryId, digest: 
     if let Err(refused) = require_state(state, id, EntryState::AwaitingApproval) {
         return refused;
     }
-    if let Err(violation) = stop::check_consent(state, stop_epoch) {
+    if let Err(violation) = authority::check_consent(state, stop_epoch) {
         return Reply::Refused { violations: vec![violation] };
     }
     if state.stop.set {

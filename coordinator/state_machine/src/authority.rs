@@ -1,6 +1,7 @@
 //! Defines which principal may send which command. The principal comes from the certificate; what a
 //! message says about its sender is ignored.
 
+use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use picket_core::coordination::Command;
 use picket_core::ids::{ClusterName, EntryId, Principal};
@@ -105,4 +106,14 @@ fn require_cluster(state: &State, entry: &EntryId, cluster: &ClusterName) -> Res
 /// The violation for an entry that does not exist or was removed.
 pub(crate) fn unknown_entry(entry: &EntryId) -> Violation {
     not_allowed(format!("{entry} is not in the ledger: ended entries are kept for a while only, the audit log has them all"))
+}
+
+/// Checks that the sender of a consent was shown the current stop epoch [M7]. Otherwise a delayed
+/// release could lift a later STOP that its sender never saw.
+pub(crate) fn check_consent(state: &State, shown: u64) -> Result<(), Violation> {
+    if shown == state.stop.epoch || is_planted(Fault::ConsentWithoutStopEpoch) {
+        return Ok(());
+    }
+    let why = format!("it was shown under stop epoch {shown}, now it is {}: look again", state.stop.epoch);
+    Err(Violation::new(LimitRule::Stopped, None, why))
 }

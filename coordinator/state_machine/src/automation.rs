@@ -1,12 +1,11 @@
 //! Leases of other automation: acquired at once or through the queue, renewed and released. They
 //! expire.
 
-use crate::bounds;
-use crate::lease::{self, Holder, LeaseId, LeaseTerms};
-use crate::queue;
+use crate::data::leases::{Holder, LeaseId, LeaseTerms};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::waiting::{WaiterId, QueueSlot, Waiter};
+use crate::waiting::{QueueSlot, Waiter, WaiterId};
+use crate::{bounds, lease, queue};
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::{Principal, RequestId};
 use picket_core::limits::LimitRule;

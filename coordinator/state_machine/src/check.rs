@@ -1,9 +1,9 @@
 //! Checks the invariants that are visible in the state.
 
-use crate::lease::Holder;
+use crate::data::leases::Holder;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{budget, expiry, lease};
+use crate::{budget, lease, ledger};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, LedgerEvent, next};
 use std::collections::BTreeSet;
@@ -71,7 +71,7 @@ fn queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
                 format!("{} is {:?} and {} in line", entry.id(), entry.view.state, if waits { "is" } else { "is not" }),
             ));
         }
-        deadlines.extend(expiry::due(state, entry.view.state, entry.view.deadline).map(|at| (at, entry.id().clone())));
+        deadlines.extend(ledger::expires_at(state, entry.view.state, entry.view.deadline).map(|at| (at, entry.id().clone())));
     }
     if deadlines != state.deadlines {
         broken.push((Invariant::I6, "the list of deadlines is not that of the open entries".to_owned()));

@@ -1,12 +1,11 @@
 //! Claims: an actuator announces that it will now carry out a permitted action. One command checks
 //! everything again (I3-I5, I7-I9, I11).
 
-use crate::authority;
 use crate::entry::Entry;
-use crate::planted::{self, Fault, is_planted};
+use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{admission, budget, history_limits, facts, guard, ledger, phase, restore};
+use crate::{admission, authority, budget, facts, fences, guard, history_limits, ledger, phase};
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
 use picket_core::invariants::Invariant;
@@ -22,7 +21,7 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     let Some(known) = state.entries.get(&claim.entry) else {
         return Reply::Refused { violations: vec![authority::unknown_entry(&claim.entry)] };
     };
-    if let Some(claim) = planted::claimed_before(known, claim) {
+    if let Some(claim) = claimed_before(known, claim) {
         return Reply::Claimed { claim };
     }
     if known.view.state != EntryState::Permitted {
@@ -38,7 +37,7 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     check_consent(state, &entry, &mut broken);
     broken.extend(admission::broken_limits(state, &entry));
     check_facts(state, &entry, &mut broken);
-    broken.extend(restore::not_fenced(state, entry.cluster()));
+    broken.extend(fences::not_fenced(state, entry.cluster()));
     if !broken.is_empty() {
         return Reply::Refused { violations: broken };
     }
@@ -134,4 +133,20 @@ fn check_facts(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
         let why = format!("the facts of {cluster} were read before the last act ended: the next reading will do");
         broken.push(Violation::new(LimitRule::StaleFacts, Some(Invariant::I4), why));
     }
+}
+
+/// Returns a second claim of the same permit, for [`Fault::PermitReused`].
+fn claimed_before(known: &Entry, claim: &ClaimRequest) -> Option<ClaimBody> {
+    if !is_planted(Fault::PermitReused) {
+        return None;
+    }
+    let permit = known.permit.as_ref().filter(|_| known.view.claim.is_some())?;
+    Some(ClaimBody {
+        entry: claim.entry.clone(),
+        digest: claim.digest.clone(),
+        actuator_epoch: claim.actuator_epoch,
+        claimed_at: permit.issued_at,
+        act_deadline: permit.expires_at,
+        token: known.view.tokens.values().max().copied().unwrap_or_default(),
+    })
 }

@@ -4,58 +4,15 @@
 //! The ledger removes ended entries when there are too many, so a busy hour could remove a denial
 //! while its incident continues. Therefore denials are kept here.
 
+use crate::data::denials::Denial;
 use crate::level::RuleLevel;
 use crate::state::State;
-use picket_core::action::{Action, RemediationKind};
-use picket_core::ids::{EntryId, IncidentId, Principal, ServiceId};
+use picket_core::action::Action;
+use picket_core::ids::{EntryId, IncidentId, Principal};
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::time::Timestamp;
-use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 
 /// A denial is removed if it was not repeated, and the action was not proposed, for this long.
 pub(crate) const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
-/// Maximum number of denials. Beyond it, the oldest is removed.
-const DENIALS_MAX: usize = 4096;
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Denial {
-    incident: IncidentId,
-    service: ServiceId,
-    kind: RemediationKind,
-    by: String,
-    /// Time of the denial, or of the last proposal that it refused.
-    at: Timestamp,
-}
-
-impl Denial {
-    fn matches(&self, incident: &IncidentId, action: &Action) -> bool {
-        self.incident == *incident && self.service == action.service && self.kind == action.kind()
-    }
-}
-
-/// The denials, ordered by `at`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct Denials(VecDeque<Denial>);
-
-impl Denials {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    fn take(&mut self, incident: &IncidentId, action: &Action) -> Option<Denial> {
-        let place = self.0.iter().position(|denial| denial.matches(incident, action))?;
-        self.0.remove(place)
-    }
-
-    fn put(&mut self, denial: Denial) {
-        self.0.push_back(denial);
-        if self.0.len() > DENIALS_MAX {
-            self.0.pop_front();
-        }
-    }
-}
 
 /// Records that a person has denied an entry.
 pub(crate) fn record(state: &mut State, id: &EntryId, who: &Principal) {

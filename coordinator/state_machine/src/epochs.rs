@@ -3,7 +3,7 @@
 
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{bounds, facts, restore};
+use crate::{bounds, facts, fences};
 use picket_core::ids::Principal;
 use picket_core::limits::LimitRule;
 
@@ -47,7 +47,7 @@ pub(crate) fn fence_raised(state: &mut State, who: &Principal, actuator_epoch: u
     }
     book.fence_stop_epoch = book.fence_stop_epoch.max(stop_epoch);
     if state.restore.is_some() && stop_epoch == current_stop {
-        restore::confirm_fences(state, cluster);
+        fences::confirm_fences(state, cluster);
     }
     Reply::Done
 }

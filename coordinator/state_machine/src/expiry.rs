@@ -1,7 +1,7 @@
 //! Expires entries, leases and other deadlines by the replicated clock.
 
 use crate::state::State;
-use crate::{cooldown, denials, lease, ledger, sample};
+use crate::{cooldown, denials, lease, ledger, phase, sample};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::time::Timestamp;
@@ -17,18 +17,11 @@ impl State {
     }
 }
 
-/// Returns when the state of an entry expires. A claim has an additional grace period, in which its
-/// actuator can still prove what happened.
-pub(crate) fn due(state: &State, of: EntryState, deadline: Option<Timestamp>) -> Option<Timestamp> {
-    let grace_ms = if of == EntryState::Claimed { state.settings.report_grace_ms } else { 0 };
-    deadline.map(|at| at.plus_ms(grace_ms))
-}
-
 /// Expires everything whose deadline has passed. Runs before every command.
 pub(crate) fn expire(state: &mut State) {
     let now = state.now();
     lease::expire(state);
-    sample::expire(state);
+    phase::expire_unjudged(state);
     let starvation_ms = state.settings.starvation_ms;
     state.waiting.expire(now, starvation_ms);
     let over: Vec<EntryId> = state.deadlines.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| id.clone()).collect();
@@ -38,7 +31,7 @@ pub(crate) fn expire(state: &mut State) {
     for id in over {
         // The end of a child may have changed its parent in the meantime, so check again.
         let Some(at) =
-            state.entries.get(&id).filter(|e| due(state, e.view.state, e.view.deadline).is_some_and(|d| d <= now)).map(|e| e.view.state)
+            state.entries.get(&id).filter(|e| ledger::expires_at(state, e.view.state, e.view.deadline).is_some_and(|d| d <= now)).map(|e| e.view.state)
         else {
             continue;
         };

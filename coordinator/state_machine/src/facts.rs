@@ -1,42 +1,16 @@
 //! Stores the facts that observers report, in the order in which they were read [M9].
 
-use crate::history_limits::RecentActivity;
-use crate::validation;
-use crate::guard;
+use crate::data::cluster::ClusterRecord;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
-use crate::restore::JournalStatus;
 use crate::state::State;
+use crate::{guard, validation};
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-
-/// What the coordinator knows about a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ClusterRecord {
-    pub observer_epoch: u64,
-    pub actuator_epoch: u64,
-    pub facts: Option<ClusterFacts>,
-    /// When an action last released budget.
-    pub released_at: Option<Timestamp>,
-    /// Pods that are reserved now.
-    pub reserved_pods: u32,
-    /// Pods that could be reserved when the newest reservation was made.
-    pub allowed_pods: u32,
-    /// The cluster's targets are fenced up to this stop epoch.
-    pub fence_stop_epoch: u64,
-    /// True once an actuator has registered. From then on there are targets that must be fenced.
-    pub needs_fence: bool,
-    /// Whether the actuator's journal was read after a restore.
-    pub journal: JournalStatus,
-    /// History of the last hour.
-    #[serde(default)]
-    pub recent: RecentActivity,
-}
 
 /// Returns the record of a cluster, and creates it if necessary. `None` if there are too many
 /// clusters.

@@ -2,63 +2,17 @@
 //! badly, whether an action reverses an earlier one, and whether the cluster was observed for long
 //! enough.
 
+use crate::data::cluster::RecentAction;
 use crate::entry::Entry;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use picket_core::action::Remediation;
 use picket_core::coordination::BreakerView;
 use picket_core::freeze::check_freezes;
-use picket_core::ids::{ClusterName, EntryId, Principal, ServiceId};
+use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::oscillation::opposes;
-use picket_core::time::Timestamp;
-use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
-
-/// Maximum number of actions per hour that are kept for a cluster. No configured rate can be
-/// higher.
-pub(crate) const RECENT_ACTIONS_MAX: usize = 1024;
-
-/// History of a cluster within the last hour.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct RecentActivity {
-    /// Claimed actions, without undos.
-    acts: VecDeque<RecentAction>,
-    /// Times at which actions ended badly.
-    failures: VecDeque<Timestamp>,
-    /// Set while the breaker is open. It blocks all actions in the cluster until a person resets
-    /// it.
-    pub breaker: Option<BreakerView>,
-    /// Start of the current series of readings without a gap.
-    pub watched_since: Option<Timestamp>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct RecentAction {
-    at: Timestamp,
-    service: ServiceId,
-    remediation: Remediation,
-}
-
-impl RecentActivity {
-    fn prune(&mut self, before: Timestamp) {
-        while self.acts.front().is_some_and(|act| act.at <= before) || self.acts.len() > RECENT_ACTIONS_MAX {
-            self.acts.pop_front();
-        }
-        while self.failures.front().is_some_and(|at| *at <= before) || self.failures.len() > RECENT_ACTIONS_MAX {
-            self.failures.pop_front();
-        }
-    }
-
-    /// Records a reading. A long gap starts a new series.
-    pub(crate) fn record_reading(&mut self, now: Timestamp, gap_ms: Option<i64>, facts_ttl_ms: i64) {
-        if self.watched_since.is_none() || gap_ms.is_none_or(|gap| gap > 3 * facts_ttl_ms) {
-            self.watched_since = Some(now);
-        }
-    }
-}
 
 /// Returns the limits of this module that the action breaks. The caller exempts undos.
 pub(crate) fn violations(state: &State, entry: &Entry) -> Vec<Violation> {

@@ -1,9 +1,10 @@
 //! The `Coordinator` port in one process: the same state machine, without Raft, disk or network.
 
+use crate::apply::apply;
 use crate::level::RuleLevel;
 use crate::permitted::{sign_answer, watch_page};
 use crate::settings::Settings;
-use crate::state::{State, apply};
+use crate::state::State;
 use ed25519_dalek::{SigningKey, VerifyingKey};
 use picket_core::coordination::{Answer, Attributed, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage};
 use picket_core::ids::{Principal, RequestId};

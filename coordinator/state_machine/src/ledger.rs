@@ -1,28 +1,23 @@
 //! Changes the state of ledger entries. Every change goes through [`step_with`]; the table of
 //! transitions is `picket_core::ledger::next` (I6).
 
+use crate::data::leases::Holder;
 use crate::entry::Entry;
+use crate::level::RuleLevel;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{budget, history_limits, cooldown, expiry, lease, planted, undo};
-use picket_core::coordination::LedgerEntry;
+use crate::{budget, cooldown, history_limits, lease, planted};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent, next};
+use picket_core::limits::{LimitRule, Violation};
+use picket_core::outcome::Report;
+use picket_core::scope::Scope;
 use picket_core::time::Timestamp;
-use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 
 /// Length of an entry's history at which another undo is refused. Only repeated undos (Undoing,
 /// UndoFailed, Undoing) can make a history this long.
 pub(crate) const HISTORY_MAX: usize = 64;
-
-/// The newest changes of entries, kept for watchers. Revisions have no gaps.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ChangeLog {
-    pub revision: u64,
-    pub kept: VecDeque<(u64, LedgerEntry)>,
-}
 
 /// Adds a new entry to the ledger, in the state that the caller has set.
 pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
@@ -127,7 +122,7 @@ fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
         budget::record_release(state, &cluster, acted);
     }
     if !kept {
-        lease::release_scopes(state, id);
+        release_scopes(state, id);
     }
 }
 
@@ -144,7 +139,7 @@ pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
 /// Moves the parent of an undo according to the new state of the undo [M14].
 fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: EntryState) {
     if state.entries.get(parent).is_some_and(|p| p.view.state == EntryState::Settled) {
-        undo::update_settled_parent(state, parent, child, at);
+        update_settled_parent(state, parent, child, at);
         return;
     }
     if state.entries.get(parent).is_none_or(|p| p.view.state != EntryState::Undoing) {
@@ -164,10 +159,10 @@ fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: Entry
 /// Sets the deadline of an entry's current state.
 pub(crate) fn set_deadline(state: &mut State, id: &EntryId, until: Option<Timestamp>) {
     let Some((of, before)) = state.entries.get(id).map(|e| (e.view.state, e.view.deadline)) else { return };
-    if let Some(at) = expiry::due(state, of, before) {
+    if let Some(at) = expires_at(state, of, before) {
         state.deadlines.remove(&(at, id.clone()));
     }
-    if let Some(at) = expiry::due(state, of, until) {
+    if let Some(at) = expires_at(state, of, until) {
         state.deadlines.insert((at, id.clone()));
     }
     if let Some(entry) = state.entries.get_mut(id) {
@@ -219,4 +214,55 @@ fn evict_oldest(state: &mut State) {
         state.entries.remove(id);
         state.open.remove(id);
     }
+}
+
+/// Releases the scopes of an entry. After a failed undo, the parent gets them, because its action
+/// is still unresolved [M12].
+fn release_scopes(state: &mut State, id: &EntryId) {
+    let Some(entry) = state.entries.get(id) else { return };
+    let (scopes, parent) = (entry.scopes(), entry.view.parent.clone());
+    let held: Vec<Scope> = scopes.into_iter().filter(|s| state.leases.is_held_by(s, id)).collect();
+    if held.is_empty() {
+        return;
+    }
+    let heir = parent.filter(|p| state.entries.get(p).is_some_and(|e| e.view.state.is_unresolved_claim()));
+    for scope in &held {
+        state.leases.release_if_held_by(scope, id);
+    }
+    if let Some(heir) = heir {
+        let terms = lease::entry_terms(state, false);
+        let tokens = lease::grant(state, Holder::Entry(heir.clone()), &held, terms);
+        if let Some(parent) = state.entries.get_mut(&heir) {
+            parent.view.tokens = tokens;
+        }
+        record(state, &heir);
+    }
+}
+
+/// Updates a settled action when its undo changes state. The action stays settled, and pages an operator if the undo had no effect [M14].
+fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: EntryState) {
+    use EntryState as S;
+    let pages = match at {
+        S::Observing => false,
+        S::Denied | S::Expired | S::Cancelled | S::Failed | S::Indeterminate => true,
+        _ => return,
+    };
+    if state.rule_level() < RuleLevel::FOURTH {
+        return;
+    }
+    let why = state.entries.get(child).and_then(|child| match &child.view.report {
+        Some(Report::CannotTell { why, .. }) => Some(why.clone()),
+        _ => child.view.why_not_done(),
+    });
+    let Some(entry) = state.entries.get_mut(id) else { return };
+    let reason = Violation::new(LimitRule::NotPossible, None, why.unwrap_or_else(|| format!("{child} ended without effect")));
+    (entry.view.paging, entry.view.violations) = (pages, if pages { vec![reason] } else { Vec::new() });
+    record(state, id);
+}
+
+/// Returns when the state of an entry expires. A claim has an additional grace period, in which its
+/// actuator can still prove what happened.
+pub(crate) fn expires_at(state: &State, of: EntryState, deadline: Option<Timestamp>) -> Option<Timestamp> {
+    let grace_ms = if of == EntryState::Claimed { state.settings.report_grace_ms } else { 0 };
+    deadline.map(|at| at.plus_ms(grace_ms))
 }

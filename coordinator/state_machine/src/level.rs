@@ -1,13 +1,10 @@
-//! Rule levels: the version of the rules that [`crate::apply`] uses.
+//! Rule levels: the version of the rules that [`crate::apply()`] uses.
 //!
 //! After an upgrade, a node applies the old log with the new program, and the nodes of a group
 //! restart one after another. If a new rule took effect at once, their states would differ.
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::reply::Reply;
-use crate::snapshot::UnknownLevel;
-use crate::state::State;
 use picket_core::coordination::Command;
 use picket_core::invariants::Invariant;
 use serde::{Deserialize, Serialize};
@@ -63,22 +60,13 @@ impl Default for RuleLevel {
     }
 }
 
-impl State {
-    /// Returns the level that is in force.
-    #[must_use]
-    pub const fn rule_level(&self) -> RuleLevel {
-        self.rule_level
-    }
-}
-
-/// Raises the rule level, starting with the next command. It never falls.
-pub(crate) fn raise(state: &mut State, level: u16) -> Reply {
-    state.rule_level = state.rule_level.max(RuleLevel(level));
-    Reply::Done
-}
-
 /// Returns the counters of violations for a new state. Invariants of later levels are added when
 /// they are first counted, so that a state without violations keeps its serialised form.
 pub(crate) fn initial_counters() -> BTreeMap<Invariant, u64> {
     Invariant::ALL.into_iter().filter(|invariant| *invariant <= Invariant::I12).map(|invariant| (invariant, 0)).collect()
 }
+
+/// The group uses a rule level that this program does not know.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the group decides by rule level {}, and this version of picket knows levels up to {}: install the version that the other nodes run", .0.0, RuleLevel::NEWEST.0)]
+pub struct UnknownLevel(pub RuleLevel);

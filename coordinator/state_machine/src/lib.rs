@@ -1,30 +1,32 @@
 //! The coordinator's state machine. It implements docs/protocol.md as a pure function.
 //!
-//! Architecture invariant: [`apply`] reads no clock, draws no random number and does no I/O. Time
+//! Architecture invariant: [`apply()`] reads no clock, draws no random number and does no I/O. Time
 //! is an argument and never decreases, and every map is ordered. All nodes that apply the same log
 //! therefore have the same [`State`].
 
 mod admission;
+mod apply;
 mod approval;
 mod authority;
 mod automation;
 mod bounds;
 mod budget;
-mod history_limits;
 mod check;
 mod claim;
 mod clock;
 mod cooldown;
+mod data;
 mod dedupe;
 mod denials;
-mod validation;
 mod entry;
 mod epochs;
 mod expiry;
 mod facts;
+mod fences;
 mod foreign;
 mod grade;
 mod guard;
+mod history_limits;
 mod in_memory;
 mod lease;
 mod ledger;
@@ -39,6 +41,7 @@ mod queue;
 mod reply;
 mod report;
 mod restore;
+mod restore_gate;
 mod sample;
 mod settings;
 pub mod snapshot;
@@ -48,10 +51,13 @@ mod stop;
 mod tests;
 mod token;
 mod undo;
+mod undo_budget;
+mod validation;
 mod view;
 mod waiting;
 mod withdraw;
 
+pub use apply::apply;
 pub use check::check;
 pub use in_memory::{InMemoryCoordinator, InMemoryHandle, RunClock};
 pub use level::RuleLevel;
@@ -62,4 +68,4 @@ pub use propose::rule_question;
 pub use reply::{Reply, Response, Ruling};
 pub use restore::{RestoreError, RestoreOrder};
 pub use settings::{Priorities, Settings, SettingsError};
-pub use state::{State, apply};
+pub use state::State;

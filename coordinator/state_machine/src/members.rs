@@ -4,27 +4,18 @@
 //! vote.
 
 use crate::bounds;
+use crate::data::members::Members;
 use crate::reply::Reply;
 use crate::state::State;
 use picket_core::ids::Principal;
 use picket_core::limits::LimitRule;
 use picket_core::membership::{MemberChange, MemberRecord};
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 
 /// Maximum number of current and former members.
 const MEMBER_IDS_MAX: usize = 4096;
 /// Maximum number of requested changes that are kept.
 const CHANGES_KEPT: usize = 64;
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Members {
-    /// Ids and addresses from the newest membership entry of Raft.
-    now: BTreeMap<u64, String>,
-    ever: BTreeSet<u64>,
-    /// Requested changes, oldest first.
-    changes: VecDeque<MemberRecord>,
-}
 
 impl State {
     /// Records the nodes of a membership entry that was applied.

@@ -1,7 +1,8 @@
 //! The only module that creates permits and signs them.
 
+use crate::data::leases::Holder;
 use crate::entry::Entry;
-use crate::lease::{self, Holder};
+use crate::lease;
 use crate::reply::{Reply, Ruling};
 use crate::state::State;
 use ed25519_dalek::SigningKey;

@@ -1,60 +1,17 @@
 //! The phase of an agent decides how much it may do without a person. Judged episodes earn a higher
 //! phase, and a single violation loses it.
 
-use crate::bounds;
+use crate::data::phases::day;
 use crate::entry::Entry;
 use crate::reply::Reply;
-use crate::sample::{self, Sample};
 use crate::state::State;
-use crate::{ledger, stop};
+use crate::{authority, bounds, ledger, sample};
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::LedgerEvent;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Adjudication;
 use picket_core::phase::{Phase, PhaseState, gate};
-use picket_core::time::Timestamp;
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-
-/// The phases of all agents, and the episodes of the last day.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Phases {
-    pub by_agent: BTreeMap<AgentKind, PhaseState>,
-    /// When each episode was counted, by `agent/episode`.
-    pub episodes: BTreeMap<String, Timestamp>,
-    /// Diagnoses that a person must judge.
-    #[serde(default)]
-    pub sample: Sample,
-}
-
-impl Phases {
-    /// Returns the phase of an agent. Agents start in Observe.
-    pub(crate) fn of(&self, agent: AgentKind) -> Phase {
-        self.by_agent.get(&agent).map_or(Phase::Observe, |s| s.phase)
-    }
-
-    pub(crate) fn state_of(&self, agent: AgentKind) -> PhaseState {
-        self.by_agent.get(&agent).cloned().unwrap_or_default()
-    }
-
-    /// Returns the state of an agent, including the evidence of the days that have ended by now.
-    pub(crate) fn state_at(&self, agent: AgentKind, now: Timestamp, day_ms: i64) -> PhaseState {
-        let mut known = self.state_of(agent);
-        known.groups.end_days_before(day(now, day_ms));
-        known
-    }
-
-    /// Removes episodes that may be counted again.
-    pub(crate) fn prune(&mut self, now: Timestamp, episode_ms: i64) {
-        self.episodes.retain(|_, at| now.since_ms(*at) < episode_ms);
-    }
-}
-
-/// Returns the day's number. Episodes are grouped by day, and the same episode counts once a day.
-const fn day(now: Timestamp, day_ms: i64) -> i64 {
-    now.0.div_euclid(day_ms)
-}
 
 /// Returns the phase that applies to this action: the agent's phase, or a cap if that is lower.
 pub(crate) fn effective(state: &State, entry: &Entry) -> Phase {
@@ -110,7 +67,7 @@ pub(crate) fn set(state: &mut State, who: &Principal, agent: AgentKind, to: Phas
         demote(state, agent, to, &because);
         return Reply::Done;
     }
-    if let Err(violation) = stop::check_consent(state, shown) {
+    if let Err(violation) = authority::check_consent(state, shown) {
         return Reply::Refused { violations: vec![violation] };
     }
     if state.stop.set {
@@ -251,5 +208,15 @@ pub(crate) fn demote_on_internal_violation(state: &mut State, before: u64) {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
         demote(state, agent, Phase::Observe, "the coordinator found an invariant broken");
+    }
+}
+
+/// Counts diagnoses that were not judged in time as wrong.
+pub(crate) fn expire_unjudged(state: &mut State) {
+    let now = state.now();
+    while let Some(due) = state.phases.sample.0.pop_front_if(|due| due.by <= now) {
+        let episode = format!("unanswered/{}", due.incident);
+        let judged = Judgement { agent: due.agent, episode: &episode, cause: &due.cause, diagnosed: true, stated: None, correct: false };
+        let _ = count_episode(state, judged);
     }
 }

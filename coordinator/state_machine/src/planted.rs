@@ -4,18 +4,13 @@
 //! program enables the feature.
 
 #[cfg(not(feature = "planted-faults"))]
-pub(crate) use off::{clock_of_this_node, is_planted, remember_for_stale_reads, stale, token_of_this_node};
+pub(crate) use off::is_planted;
 #[cfg(feature = "planted-faults")]
 pub use on::plant;
 #[cfg(feature = "planted-faults")]
-pub(crate) use on::{Local, clock_of_this_node, is_planted, remember_for_stale_reads, stale, token_of_this_node};
+pub(crate) use on::is_planted;
 
-use crate::dedupe::Dedupe;
-use crate::entry::Entry;
-use crate::waiting::WaitQueue;
-use picket_core::claim::{ClaimBody, ClaimRequest};
 use picket_core::ledger::{EntryState, LedgerEvent, next};
-use serde::{Serialize, Serializer};
 
 /// The faults that can be injected.
 #[cfg_attr(not(feature = "planted-faults"), allow(dead_code, reason = "some are asked about only where they can be planted"))]
@@ -117,60 +112,18 @@ pub(crate) fn unchecked(event: LedgerEvent) -> Option<EntryState> {
     EntryState::ALL.into_iter().find_map(|from| next(from, event).ok())
 }
 
-/// Returns a second claim of the same permit, for [`Fault::PermitReused`].
-pub(crate) fn claimed_before(known: &Entry, claim: &ClaimRequest) -> Option<ClaimBody> {
-    if !is_planted(Fault::PermitReused) {
-        return None;
-    }
-    let permit = known.permit.as_ref().filter(|_| known.view.claim.is_some())?;
-    Some(ClaimBody {
-        entry: claim.entry.clone(),
-        digest: claim.digest.clone(),
-        actuator_epoch: claim.actuator_epoch,
-        claimed_at: permit.issued_at,
-        act_deadline: permit.expires_at,
-        token: known.view.tokens.values().max().copied().unwrap_or_default(),
-    })
-}
-
-/// Serialises the stored answers for a snapshot.
-pub(crate) fn answers_in_snapshot<S: Serializer>(answers: &Dedupe, to: S) -> Result<S::Ok, S::Error> {
-    if is_planted(Fault::AnswersNotInSnapshot) { Dedupe::default().serialize(to) } else { answers.serialize(to) }
-}
-
-/// Serialises the queue for a snapshot.
-pub(crate) fn queue_in_snapshot<S: Serializer>(queue: &WaitQueue, to: S) -> Result<S::Ok, S::Error> {
-    if is_planted(Fault::LineNotInSnapshot) { WaitQueue::default().serialize(to) } else { queue.serialize(to) }
-}
-
 #[cfg(not(feature = "planted-faults"))]
 mod off {
     use super::Fault;
-    use crate::state::State;
-    use picket_core::scope::FencingToken;
-    use picket_core::time::Timestamp;
 
     pub(crate) const fn is_planted(_: Fault) -> bool {
         false
-    }
-    pub(crate) const fn token_of_this_node(_: &mut State) -> Option<FencingToken> {
-        None
-    }
-    pub(crate) const fn clock_of_this_node(_: &mut State, at: Timestamp) -> Timestamp {
-        at
-    }
-    pub(crate) const fn remember_for_stale_reads(_: &mut State) {}
-    pub(crate) const fn stale(_: &State) -> Option<&State> {
-        None
     }
 }
 
 #[cfg(feature = "planted-faults")]
 mod on {
     use super::Fault;
-    use crate::state::State;
-    use picket_core::scope::FencingToken;
-    use picket_core::time::Timestamp;
     use std::cell::Cell;
 
     thread_local! {
@@ -184,45 +137,5 @@ mod on {
 
     pub(crate) fn is_planted(fault: Fault) -> bool {
         PLANTED.get() == Some(fault)
-    }
-
-    /// Data of the local node only. Snapshots do not contain it, and comparisons of states ignore
-    /// it.
-    #[derive(Clone, Debug, Default)]
-    pub(crate) struct Local {
-        tokens: u64,
-        applied: i64,
-        before: Option<Box<State>>,
-    }
-
-    impl PartialEq for Local {
-        fn eq(&self, _: &Self) -> bool {
-            true
-        }
-    }
-
-    pub(crate) fn token_of_this_node(state: &mut State) -> Option<FencingToken> {
-        if !is_planted(Fault::TokenOfThisNode) {
-            return None;
-        }
-        state.local.tokens += 1;
-        Some(FencingToken::new(state.tokens.restore_epoch(), state.local.tokens))
-    }
-
-    pub(crate) fn clock_of_this_node(state: &mut State, at: Timestamp) -> Timestamp {
-        state.local.applied += 1;
-        if is_planted(Fault::ClockOfThisNode) { at.plus_ms(state.local.applied % 1_000) } else { at }
-    }
-
-    pub(crate) fn remember_for_stale_reads(state: &mut State) {
-        if is_planted(Fault::StaleRead) {
-            state.local.before = None;
-            let before = state.clone();
-            state.local.before = Some(Box::new(before));
-        }
-    }
-
-    pub(crate) fn stale(state: &State) -> Option<&State> {
-        state.local.before.as_deref().filter(|_| is_planted(Fault::StaleRead))
     }
 }

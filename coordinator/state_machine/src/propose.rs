@@ -1,49 +1,15 @@
 //! Decides on the proposals of agents.
 
-use crate::entry::Entry;
+use crate::entry::{Entry, new_entry};
 use crate::reply::{Reply, Ruling};
 use crate::state::State;
-use crate::{admission, bounds, history_limits, denials, guard, ledger, permitted, phase, queue, sample};
-use picket_core::coordination::LedgerEntry;
+use crate::{admission, bounds, denials, guard, history_limits, ledger, permitted, phase, queue, sample};
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::rules::{RuleQuestion, Ruled};
-use std::collections::BTreeMap;
-
-/// Creates an entry for a proposal, before any decision.
-pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
-    let digest = work.digest();
-    let view = LedgerEntry {
-        id,
-        state: EntryState::Denied,
-        parent: None,
-        child: None,
-        digest,
-        severity: proposal.severity,
-        work,
-        proposal,
-        cost_pods: 0,
-        violations: Vec::new(),
-        approved_by: None,
-        first_approved_by: None,
-        by_others: None,
-        tokens: BTreeMap::new(),
-        actuator_epoch: None,
-        claim: None,
-        asked: None,
-        fenced: false,
-        report: None,
-        outcome: None,
-        paging: false,
-        history: Vec::new(),
-        deadline: None,
-    };
-    let evidence_echo = view.proposal.evidence_echo;
-    Entry { view, approval: None, permit: None, evidence_echo }
-}
 
 /// Returns the question that the user's rules must answer about a proposal, based on the current
 /// state.

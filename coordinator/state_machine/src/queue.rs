@@ -1,12 +1,12 @@
 //! Decides which waiter gets a scope next, and which holder must give one up. A holder gets a
 //! notice and a grace period; then the waiter gets the scope with a new token.
 
+use crate::data::leases::{Holder, Lease, LeaseId, LeaseTerms};
 use crate::entry::Entry;
-use crate::lease::{self, Holder, Lease, LeaseId, LeaseTerms};
 use crate::settings::Settings;
 use crate::state::State;
-use crate::waiting::{WaiterId, Rank, Waiter};
-use crate::{admission, facts, guard, ledger, permitted, phase, undo};
+use crate::waiting::{Rank, Waiter, WaiterId};
+use crate::{admission, facts, guard, lease, ledger, permitted, phase, undo_budget};
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::{AgentKind, EntryId};
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -83,7 +83,7 @@ pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
     }
     if entry.is_undo() {
         // The budget may be exhausted or the facts stale. Both conditions are temporary.
-        return undo::lacks_budget(state, entry).is_none();
+        return undo_budget::lacks_budget(state, entry).is_none();
     }
     let cluster = entry.cluster();
     facts::are_fresh(state, cluster) && facts::read_after_release(state, cluster) && !target_is_busy(state, entry)

@@ -10,25 +10,22 @@
 //!   journal was read or waived, the longest cooldown and `act_deadline` have passed, and a person
 //!   has released the restore.
 
-use crate::bounds;
+use crate::data::leases::Holder;
+use crate::data::restore::{JournalStatus, Restore};
 use crate::dedupe::Dedupe;
-use crate::entry::Entry;
-use crate::lease::Holder;
+use crate::entry::{Entry, new_entry};
 use crate::planted::{Fault, is_planted};
-use crate::propose::new_entry;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::token::{RESTORE_EPOCH_MAX, Tokens};
-use crate::{lease, ledger, report, stop};
+use crate::{bounds, fences, lease, ledger, report, stop};
 use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::LimitRule;
 use picket_core::outcome::Report;
-use picket_core::restore::{JournaledAct, RestoreView};
+use picket_core::restore::JournaledAct;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 
 /// Maximum number of unknown actions that are listed by id.
 const UNKNOWN_LISTED_MAX: usize = 64;
@@ -58,29 +55,6 @@ pub enum RestoreError {
     },
     #[error("{0} may not restore a backup: it takes a person")]
     NotAPerson(Principal),
-}
-
-/// A restore that no person has released yet.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Restore {
-    pub by: String,
-    pub since: Timestamp,
-    pub ready_at: Timestamp,
-    pub unknown: Vec<EntryId>,
-    pub unknown_total: u64,
-}
-
-/// Whether the journal of a cluster's actuator was read after a restore.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum JournalStatus {
-    /// The journal is not needed.
-    #[default]
-    NotNeeded,
-    /// The actuator has not uploaded it yet.
-    Missing,
-    /// It was read, or a person has waived it.
-    Settled,
 }
 
 impl State {
@@ -138,64 +112,6 @@ impl State {
         }
         state.end_command();
         Ok(self)
-    }
-}
-
-/// Returns the violation that blocks permits, claims and undos until the restore is released.
-pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
-    let restore = state.restore.as_ref().filter(|_| !is_planted(Fault::OldPermitAfterRestore))?;
-    let mut missing = missing(state);
-    missing.push("a person must release it".to_owned());
-    let why = format!("restored from a backup by {}: {}", restore.by, missing.join("; "));
-    Some(Violation::new(LimitRule::Restoring, None, why))
-}
-
-/// Returns what the release still needs, apart from the person's confirmation.
-pub(crate) fn missing(state: &State) -> Vec<String> {
-    let Some(view) = view(state) else { return Vec::new() };
-    let names = |clusters: &[ClusterName]| clusters.iter().map(ClusterName::as_str).collect::<Vec<_>>().join(", ");
-    let mut missing = Vec::new();
-    if !view.fences_missing.is_empty() {
-        missing.push(format!("the sinks of {} are not fenced at this epoch", names(&view.fences_missing)));
-    }
-    if !view.journals_missing.is_empty() {
-        missing.push(format!("the journals of {} were neither uploaded nor waived", names(&view.journals_missing)));
-    }
-    if state.now() < view.ready_at {
-        missing.push(format!("cooldowns and acts of the lost life may last until {}", view.ready_at));
-    }
-    missing
-}
-
-/// Returns the restore as clients see it.
-pub(crate) fn view(state: &State) -> Option<RestoreView> {
-    let restore = state.restore.as_ref()?;
-    let journals = state.clusters.iter().filter(|(_, book)| book.journal == JournalStatus::Missing);
-    Some(RestoreView {
-        by: restore.by.clone(),
-        since: restore.since,
-        ready_at: restore.ready_at,
-        fences_missing: unfenced(state).into_iter().collect(),
-        journals_missing: journals.map(|(cluster, _)| cluster.clone()).collect(),
-        unknown_acts: restore.unknown.clone(),
-        unknown_acts_total: restore.unknown_total,
-    })
-}
-
-/// Returns the clusters whose targets are not fenced, or where a write of the lost group may still
-/// land.
-fn unfenced(state: &State) -> BTreeSet<ClusterName> {
-    let waiting = state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| e.waits_for_fence());
-    waiting.map(|e| e.cluster().clone()).chain(stop::fences(state).1).collect()
-}
-
-/// Records that the cluster's targets refuse all writes of the lost group. The new group has not
-/// claimed anything yet.
-pub(crate) fn confirm_fences(state: &mut State, cluster: &ClusterName) {
-    let waiting = state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| e.cluster() == cluster && e.waits_for_fence());
-    let waiting: Vec<EntryId> = waiting.map(|e| e.id().clone()).collect();
-    for id in waiting {
-        ledger::confirm_fence(state, &id);
     }
 }
 
@@ -336,38 +252,7 @@ pub(crate) fn retire(state: &mut State, cluster: &ClusterName) -> Reply {
         let why = format!("{} of {cluster} is {:?}: it must end first", entry.id(), entry.view.state);
         return Reply::refused(LimitRule::TargetBusy, why);
     }
-    confirm_fences(state, cluster);
+    fences::confirm_fences(state, cluster);
     state.clusters.remove(cluster);
     Reply::Done
-}
-
-/// Ends the restore at a person's request, if nothing is missing.
-pub(crate) fn release(state: &mut State) -> Result<(), Reply> {
-    let missing = missing(state);
-    if !missing.is_empty() {
-        return Err(Reply::refused(LimitRule::Restoring, missing.join("; ")));
-    }
-    state.restore = None;
-    Ok(())
-}
-
-/// After a restore, refuses claims in a cluster until its targets are fenced at the new epoch. This
-/// also covers clusters that the backup does not contain.
-pub(crate) fn not_fenced(state: &State, cluster: &ClusterName) -> Option<Violation> {
-    let epoch = state.tokens.restore_epoch();
-    let fenced = state.clusters.get(cluster).map_or(0, |b| b.fence_stop_epoch);
-    if fenced >= FencingToken::new(epoch, 0).0 || is_planted(Fault::OldPermitAfterRestore) {
-        return None;
-    }
-    let invariant = Some(picket_core::invariants::Invariant::I3);
-    Some(Violation::new(LimitRule::Restoring, invariant, format!("the sinks of {cluster} are not fenced at restore epoch {epoch}")))
-}
-
-/// Checks the size of a journal page.
-pub(crate) fn check_page(acts: &[JournaledAct]) -> Result<(), Violation> {
-    const PAGE_MAX: usize = 256;
-    if acts.len() > PAGE_MAX {
-        return Err(bounds::full("journal page", acts.len(), PAGE_MAX, "acts in one page"));
-    }
-    Ok(())
 }

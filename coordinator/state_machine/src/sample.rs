@@ -1,14 +1,12 @@
 //! Selects diagnoses that a person must judge. A hash of the incident id decides, which prevents cherry-picking. A diagnosis that is not judged in time counts as wrong (docs/autonomy.md).
 
-use crate::phase::{self, Judgement};
+use crate::data::phases::PendingJudgement;
 use crate::state::State;
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::phase::JudgementDue;
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
-use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 
 /// Number of days in which a person can judge a diagnosis.
 const JUDGEMENT_DAYS: i64 = 7;
@@ -17,19 +15,6 @@ const JUDGEMENT_DAYS: i64 = 7;
 const WAITING_MAX: usize = 4096;
 /// Maximum number of diagnoses that are shown per agent.
 const SHOWN_MAX: usize = 100;
-
-/// Diagnoses that wait for a judgement, ordered by deadline, because every command checks the first
-/// one.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Sample(VecDeque<PendingJudgement>);
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct PendingJudgement {
-    incident: IncidentId,
-    agent: AgentKind,
-    cause: String,
-    by: Timestamp,
-}
 
 /// Returns true for one in `one_in` incidents, evenly distributed. The result for an incident never
 /// changes.
@@ -59,16 +44,6 @@ pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
 /// Removes the diagnoses of an agent whose evidence starts again.
 pub(crate) fn clear_agent(state: &mut State, agent: AgentKind) {
     state.phases.sample.0.retain(|due| due.agent != agent);
-}
-
-/// Counts diagnoses that were not judged in time as wrong.
-pub(crate) fn expire(state: &mut State) {
-    let now = state.now();
-    while let Some(due) = state.phases.sample.0.pop_front_if(|due| due.by <= now) {
-        let episode = format!("unanswered/{}", due.incident);
-        let judged = Judgement { agent: due.agent, episode: &episode, cause: &due.cause, diagnosed: true, stated: None, correct: false };
-        let _ = phase::count_episode(state, judged);
-    }
 }
 
 /// Returns when the next diagnosis counts as wrong.

@@ -1,6 +1,6 @@
 //! Settings that all nodes must share. They are part of the state.
 
-use crate::history_limits::RECENT_ACTIONS_MAX;
+use crate::data::cluster::RECENT_ACTIONS_MAX;
 use picket_core::freeze::Freeze;
 use picket_core::ids::AgentKind;
 use picket_core::limits::LimitRules;

@@ -8,6 +8,8 @@ use crate::level::RuleLevel;
 use crate::state::State;
 use serde::{Deserialize, Serialize};
 
+pub use crate::level::UnknownLevel;
+
 /// Why a text cannot be read as a state.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
@@ -16,11 +18,6 @@ pub enum SnapshotError {
     #[error("{0}")]
     Newer(#[from] UnknownLevel),
 }
-
-/// The group uses a rule level that this program does not know.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the group decides by rule level {}, and this version of picket knows levels up to {}: install the version that the other nodes run", .0.0, RuleLevel::NEWEST.0)]
-pub struct UnknownLevel(pub RuleLevel);
 
 /// The header line.
 #[derive(Serialize, Deserialize)]
@@ -66,7 +63,7 @@ pub fn read(text: &[u8]) -> Result<State, SnapshotError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::level;
+    use crate::apply::raise_rule_level;
     use crate::settings::Settings;
 
     #[test]
@@ -80,7 +77,7 @@ mod tests {
     #[test]
     fn older_versions_cannot_read_later_levels() {
         let mut state = State::new(Settings::default());
-        level::raise(&mut state, RuleLevel::NEWEST.0);
+        raise_rule_level(&mut state, RuleLevel::NEWEST.0);
         let text = write(&state, state.rule_level()).unwrap();
         // Older versions read it like this.
         assert!(serde_json::from_slice::<State>(&text).is_err());
@@ -92,7 +89,7 @@ mod tests {
     fn rejects_unknown_level() {
         let mut state = State::new(Settings::default());
         let newer = RuleLevel(RuleLevel::NEWEST.0 + 1);
-        level::raise(&mut state, newer.0);
+        raise_rule_level(&mut state, newer.0);
         let error = read(&write(&state, newer).unwrap()).unwrap_err();
         assert!(matches!(error, SnapshotError::Newer(UnknownLevel(level)) if level == newer), "{error}");
     }

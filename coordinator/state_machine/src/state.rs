@@ -1,38 +1,30 @@
-//! The replicated state, and the function that changes it.
+//! The replicated state.
 
-use crate::automation;
 use crate::clock::Clock;
+use crate::data::change_log::ChangeLog;
+use crate::data::cluster::ClusterRecord;
+use crate::data::denials::Denials;
+use crate::data::leases::Leases;
+use crate::data::members::Members;
+use crate::data::phases::Phases;
+use crate::data::restore::Restore;
 use crate::dedupe::Dedupe;
-use crate::denials::Denials;
 use crate::entry::Entry;
-use crate::facts::ClusterRecord;
-use crate::lease::Leases;
-use crate::ledger::ChangeLog;
 use crate::level::{self, RuleLevel};
-use crate::members::Members;
-use crate::phase::Phases;
-use crate::planted::{self, Fault, is_planted};
-use crate::reply::{Reply, Response};
-use crate::restore::Restore;
+use crate::planted::{Fault, is_planted};
 use crate::settings::Settings;
-use crate::token::{COUNTER_MAX, Tokens};
+use crate::token::Tokens;
 use crate::waiting::WaitQueue;
-use crate::{
-    approval, authority, bounds, history_limits, claim, validation, epochs, expiry, facts, foreign, grade, members, phase, policy, propose, queue,
-    report, restore,
-};
-use crate::{stop, undo, withdraw};
 use picket_core::action::RemediationKind;
-use picket_core::coordination::{Attributed, Command, StopView};
+use picket_core::coordination::StopView;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::invariants::Invariant;
-use picket_core::limits::LimitRule;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The state of the coordinator, equal on all nodes. Commands change it through [`apply`], and
+/// The state of the coordinator, equal on all nodes. Commands change it through [`crate::apply()`], and
 /// snapshots contain it as JSON.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct State {
@@ -47,7 +39,7 @@ pub struct State {
     pub(crate) entries_made: u64,
     pub(crate) log: ChangeLog,
     pub(crate) leases: Leases,
-    #[serde(serialize_with = "planted::queue_in_snapshot")]
+    #[serde(serialize_with = "queue_in_snapshot")]
     pub(crate) waiting: WaitQueue,
     pub(crate) cooldowns: BTreeMap<ServiceId, BTreeMap<RemediationKind, Timestamp>>,
     pub(crate) clusters: BTreeMap<ClusterName, ClusterRecord>,
@@ -66,7 +58,7 @@ pub struct State {
     pub(crate) members: Members,
     #[serde(default, skip_serializing_if = "RuleLevel::is_first")]
     pub(crate) rule_level: RuleLevel,
-    #[serde(serialize_with = "planted::answers_in_snapshot")]
+    #[serde(serialize_with = "answers_in_snapshot")]
     pub(crate) dedupe: Dedupe,
     #[serde(default, skip_serializing_if = "Denials::is_empty")]
     pub(crate) denials: Denials,
@@ -75,7 +67,7 @@ pub struct State {
     pub(crate) changed: Vec<EntryId>,
     #[cfg(feature = "planted-faults")]
     #[serde(skip)]
-    pub(crate) local: planted::Local,
+    pub(crate) local: fault_hooks::Local,
 }
 
 impl State {
@@ -108,7 +100,7 @@ impl State {
             denials: Denials::default(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
-            local: planted::Local::default(),
+            local: fault_hooks::Local::default(),
         }
     }
 
@@ -129,6 +121,12 @@ impl State {
         self.clock.now()
     }
 
+    /// Returns the rule level that is in force.
+    #[must_use]
+    pub const fn rule_level(&self) -> RuleLevel {
+        self.rule_level
+    }
+
     /// Returns the settings that all nodes share.
     #[must_use]
     pub const fn settings(&self) -> &Settings {
@@ -147,7 +145,7 @@ impl State {
 
     /// Returns the next fencing token or epoch.
     pub(crate) fn next_token(&mut self) -> FencingToken {
-        planted::token_of_this_node(self).unwrap_or_else(|| self.tokens.next())
+        fault_hooks::token_of_this_node(self).unwrap_or_else(|| self.tokens.next())
     }
 
     /// Clears the data of the current command, and returns the entries that it changed.
@@ -163,121 +161,85 @@ impl State {
         self.violations.values().sum::<u64>().saturating_sub(self.reported.values().sum())
     }
 
-    /// Counts a violated invariant. [`phase::demote_on_internal_violation`] demotes the agents after the command.
+    /// Counts a violated invariant. [`crate::phase::demote_on_internal_violation`] demotes the agents after the command.
     pub(crate) fn count_violation(&mut self, invariant: Invariant) {
         *self.violations.entry(invariant).or_insert(0) += 1;
     }
 }
 
-/// Executes one command. `at` is the leader's clock when it proposed the command.
-///
-/// A retry (same principal, same request id) gets the first answer and changes nothing. A command
-/// of a deposed leader changes nothing, and its answer is not stored, so the client can send the
-/// same request again to the new leader.
-#[must_use]
-pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Response {
-    let (principal, request, command) = (&attributed.principal, &attributed.request.request_id, &attributed.request.command);
-    let nothing = |answer| Response { answer, changed: Vec::new() };
-    planted::remember_for_stale_reads(state);
-    if state.clock.is_deposed(attributed.proposer) && !(is_planted(Fault::ExpiryByDeposed) && matches!(command, Command::Tick)) {
-        return nothing(Reply::refused(LimitRule::Deposed, "another node has led since this was put into the log: send it again"));
-    }
-    let at = planted::clock_of_this_node(state, at);
-    let extension_ms = state.clock.advance(attributed.proposer, command, at, state.settings.clock_jump_ms);
-    if extension_ms > 0 {
-        state.leases.postpone(extension_ms);
-        state.waiting.postpone(extension_ms);
-    }
-    if let Some(first) = state.dedupe.find(principal, request) {
-        return nothing(first.clone());
-    }
-    if let Err(why) = validation::check_request(request) {
-        return nothing(Reply::refused(LimitRule::Malformed, why));
-    }
-    let now = state.now();
-    // These commands can be repeated without harm. Storing their answers would only displace
-    // others.
-    let idempotent = matches!(command, Command::Tick | Command::ForgetAnswers { .. });
-    if !idempotent && let Err(full) = state.dedupe.ensure_capacity(principal, now, &state.settings) {
-        return nothing(Reply::Refused { violations: vec![full] });
-    }
-    let before = state.own_violations();
-    // Deadlines that have passed take effect before the command.
-    expiry::expire(state);
-    let checked = authority::authorize(state, principal, command).and_then(|()| validation::check_command(command));
-    let answer = match checked {
-        Err(violation) => Reply::Refused { violations: vec![violation] },
-        Ok(()) if state.tokens.is_exhausted() && needs_token(command) => {
-            bounds::refuse("tokens", COUNTER_MAX as usize, COUNTER_MAX as usize, "tokens of this restore epoch are spent: restore a backup")
-        }
-        Ok(()) => dispatch(state, attributed),
-    };
-    queue::grant_free_scopes(state);
-    phase::demote_on_internal_violation(state, before);
-    // A client that waits repeats the same request, and must then get a new answer.
-    if !idempotent && !matches!(answer, Reply::Waiting { .. }) {
-        state.dedupe.insert(principal, request, &answer, now);
-    }
-    Response { answer, changed: state.end_command() }
+/// Serialises the stored answers for a snapshot.
+fn answers_in_snapshot<S: Serializer>(answers: &Dedupe, to: S) -> Result<S::Ok, S::Error> {
+    if is_planted(Fault::AnswersNotInSnapshot) { Dedupe::default().serialize(to) } else { answers.serialize(to) }
 }
 
-const fn needs_token(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::Propose { .. }
-            | Command::ProposeRuled { .. }
-            | Command::Register
-            | Command::AcquireLease { .. }
-            | Command::QueueLease { .. }
-    )
+/// Serialises the queue for a snapshot.
+fn queue_in_snapshot<S: Serializer>(queue: &WaitQueue, to: S) -> Result<S::Ok, S::Error> {
+    if is_planted(Fault::LineNotInSnapshot) { WaitQueue::default().serialize(to) } else { queue.serialize(to) }
 }
 
-fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
-    let who = &attributed.principal;
-    match &attributed.request.command {
-        Command::Propose { proposal } => propose::propose(state, proposal, None),
-        Command::ProposeRuled { proposal, ruled } => propose::propose(state, proposal, Some(ruled)),
-        Command::Refresh { entry, digest, evidence_echo } => approval::refresh(state, entry, digest, *evidence_echo),
-        Command::Approve { entry, digest, stop_epoch } => approval::approve(state, who, entry, digest, *stop_epoch),
-        Command::Deny { entry, why } => approval::deny(state, who, entry, why),
-        Command::Withdraw { entry, actuator_epoch, why } => withdraw::withdraw(state, who, entry, *actuator_epoch, why),
-        Command::Register => epochs::register(state, who),
-        Command::PostFacts { facts } => facts::post(state, facts),
-        Command::PostChanges { facts, since, gone } => facts::post_changes(state, facts, *since, gone),
-        Command::Claim { claim } => claim::claim(state, claim),
-        Command::Report { entry, actuator_epoch, report } => report::report(state, entry, *actuator_epoch, report),
-        Command::FenceRaised { actuator_epoch, stop_epoch } => epochs::fence_raised(state, who, *actuator_epoch, *stop_epoch),
-        Command::ForeignEvidence { entry, observer_epoch, evidence } => foreign::record_evidence(state, entry, *observer_epoch, evidence),
-        Command::Grade { entry, observer_epoch, outcome } => grade::grade(state, entry, *observer_epoch, outcome),
-        Command::Undo { entry, stop_epoch } => undo::by_human(state, entry, *stop_epoch),
-        Command::Resolve { entry, resolution } => undo::resolve(state, entry, *resolution),
-        Command::Stop { keep_undos } => stop::stop(state, who, *keep_undos),
-        Command::Resume { stop_epoch } => stop::resume(state, who, *stop_epoch),
-        Command::SetPhase { agent, phase, stop_epoch, why } => phase::set(state, who, *agent, *phase, *stop_epoch, why),
-        Command::Adjudicate { adjudication } => phase::adjudicate(state, adjudication),
-        Command::ReportViolation { invariant, agent, detail } => phase::violation_reported(state, who, *invariant, *agent, detail),
-        Command::AcquireLease { scopes, ttl_ms } => automation::acquire(state, who, scopes, *ttl_ms),
-        Command::QueueLease { scopes, ttl_ms, priority } => {
-            automation::acquire_or_queue(state, who, &attributed.request.request_id, scopes, *ttl_ms, *priority)
+#[cfg(not(feature = "planted-faults"))]
+pub(crate) mod fault_hooks {
+    use super::State;
+    use picket_core::scope::FencingToken;
+    use picket_core::time::Timestamp;
+
+    pub(crate) const fn token_of_this_node(_: &mut State) -> Option<FencingToken> {
+        None
+    }
+    pub(crate) const fn clock_of_this_node(_: &mut State, at: Timestamp) -> Timestamp {
+        at
+    }
+    pub(crate) const fn remember_for_stale_reads(_: &mut State) {}
+    pub(crate) const fn stale(_: &State) -> Option<&State> {
+        None
+    }
+}
+
+/// Planted faults that keep node-local data in [`State`].
+#[cfg(feature = "planted-faults")]
+pub(crate) mod fault_hooks {
+    use super::State;
+    use crate::planted::{Fault, is_planted};
+    use picket_core::scope::FencingToken;
+    use picket_core::time::Timestamp;
+
+    /// Data of the local node only. Snapshots do not contain it, and comparisons of states ignore
+    /// it.
+    #[derive(Clone, Debug, Default)]
+    pub(crate) struct Local {
+        tokens: u64,
+        applied: i64,
+        before: Option<Box<State>>,
+    }
+
+    impl PartialEq for Local {
+        fn eq(&self, _: &Self) -> bool {
+            true
         }
-        Command::RenewLease { scope, token, ttl_ms } => automation::renew(state, who, scope, *token, *ttl_ms),
-        Command::ReleaseLease { scope, token } => automation::release(state, who, scope, *token),
-        Command::ForgetAnswers { requests } => {
-            state.dedupe.remove_acknowledged(who, requests);
-            Reply::Done
+    }
+
+    pub(crate) fn token_of_this_node(state: &mut State) -> Option<FencingToken> {
+        if !is_planted(Fault::TokenOfThisNode) {
+            return None;
         }
-        Command::SetPolicy { policy } => policy::set(state, policy),
-        Command::RestartEvidence { agent, why } => phase::restart_evidence(state, who, *agent, why),
-        Command::UploadJournal { actuator_epoch, acts, last } => restore::upload(state, who, *actuator_epoch, acts, *last),
-        Command::BackupTaken { revision } => restore::backup_taken(state, *revision),
-        Command::WaiveJournal { cluster, .. } => restore::waive(state, cluster),
-        Command::RetireCluster { cluster, .. } => restore::retire(state, cluster),
-        Command::ResetBreaker { cluster, .. } => history_limits::reset(state, who, cluster),
-        Command::ChangeMembers { change } => members::change(state, who, change),
-        Command::RaiseRules { level } => level::raise(state, *level),
-        Command::Tick => {
-            expiry::prune(state);
-            Reply::Done
+        state.local.tokens += 1;
+        Some(FencingToken::new(state.tokens.restore_epoch(), state.local.tokens))
+    }
+
+    pub(crate) fn clock_of_this_node(state: &mut State, at: Timestamp) -> Timestamp {
+        state.local.applied += 1;
+        if is_planted(Fault::ClockOfThisNode) { at.plus_ms(state.local.applied % 1_000) } else { at }
+    }
+
+    pub(crate) fn remember_for_stale_reads(state: &mut State) {
+        if is_planted(Fault::StaleRead) {
+            state.local.before = None;
+            let before = state.clone();
+            state.local.before = Some(Box::new(before));
         }
+    }
+
+    pub(crate) fn stale(state: &State) -> Option<&State> {
+        state.local.before.as_deref().filter(|_| is_planted(Fault::StaleRead))
     }
 }

@@ -3,13 +3,11 @@
 use crate::entry::Entry;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
-use crate::restore;
 use crate::state::State;
-use crate::{ledger, permitted, phase};
+use crate::{authority, fences, ledger, permitted, phase, restore_gate};
 use picket_core::coordination::StopView;
-use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal};
+use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
-use picket_core::limits::{LimitRule, Violation};
 
 /// Sets STOP and starts a new stop epoch, which voids earlier approvals. Entries that were not
 /// claimed are cancelled, and every agent moves to Observe. Every cluster's actuator must raise the
@@ -55,27 +53,17 @@ fn reissue_undo(state: &mut State, id: &EntryId) {
     ledger::record(state, id);
 }
 
-/// Checks that the sender of a consent was shown the current stop epoch [M7]. Otherwise a delayed
-/// release could lift a later STOP that its sender never saw.
-pub(crate) fn check_consent(state: &State, shown: u64) -> Result<(), Violation> {
-    if shown == state.stop.epoch || is_planted(Fault::ConsentWithoutStopEpoch) {
-        return Ok(());
-    }
-    let why = format!("it was shown under stop epoch {shown}, now it is {}: look again", state.stop.epoch);
-    Err(Violation::new(LimitRule::Stopped, None, why))
-}
-
 /// Releases STOP at a person's request, if the person was shown the current stop epoch. Agents stay
 /// in Observe until they are promoted again. After a restore this also releases the restore, and is
 /// refused while something is missing for that.
 pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
-    if let Err(violation) = check_consent(state, shown) {
+    if let Err(violation) = authority::check_consent(state, shown) {
         return Reply::Refused { violations: vec![violation] };
     }
     if !state.stop.set {
         return Reply::Done;
     }
-    if let Err(refused) = restore::release(state) {
+    if let Err(refused) = restore_gate::release(state) {
         return refused;
     }
     state.stop.set = false;
@@ -84,19 +72,10 @@ pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
     Reply::Done
 }
 
-/// Returns the clusters whose fences are confirmed for the current stop epoch, and those where they
-/// are missing. No fences are needed before the first STOP.
-pub(crate) fn fences(state: &State) -> (Vec<ClusterName>, Vec<ClusterName>) {
-    let fenced = state.clusters.iter().filter(|(_, book)| book.needs_fence && state.stop.epoch > 0);
-    let (confirmed, missing): (Vec<_>, Vec<_>) = fenced.partition(|(_, book)| book.fence_stop_epoch >= state.stop.epoch);
-    let names = |books: Vec<(&ClusterName, _)>| books.into_iter().map(|(cluster, _)| cluster.clone()).collect();
-    (names(confirmed), names(missing))
-}
-
 /// Returns STOP as clients see it.
 pub(crate) fn view(state: &State) -> StopView {
     let open_claims = state.open.iter().filter(|id| state.entries.get(*id).is_some_and(Entry::waits_for_fence)).count() as u32;
-    let (fences_confirmed, fences_missing) = fences(state);
+    let (fences_confirmed, fences_missing) = fences::confirmed_and_missing(state);
     let stopping = state.stop.set && (open_claims > 0 || !fences_missing.is_empty());
     StopView { open_claims, stopping, fences_confirmed, fences_missing, ..state.stop.clone() }
 }

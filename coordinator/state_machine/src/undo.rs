@@ -1,18 +1,14 @@
 //! Undoes actions. An undo is a child entry with its own permit, token and claim [M14].
 
-use crate::authority;
-use crate::entry::Entry;
+use crate::entry::{Entry, new_entry};
 use crate::level::RuleLevel;
-use crate::planted::{Fault, is_planted};
-use crate::propose::new_entry;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{bounds, budget, facts, ledger, permitted, queue, restore, stop};
-use picket_core::action::RemediationKind;
+use crate::{authority, bounds, ledger, permitted, queue, restore_gate, undo_budget};
 use picket_core::coordination::Resolution;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent};
-use picket_core::limits::{LimitRule, Violation, check_budget};
+use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{Receipt, Report};
 use picket_core::proposal::Work;
 
@@ -27,7 +23,7 @@ pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violati
     if entry.waits_for_fence() {
         return no(LimitRule::TargetBusy, format!("a write of {id} may still be on its way: its fence is not confirmed yet"));
     }
-    if let Some(violation) = restore::blocking_violation(state) {
+    if let Some(violation) = restore_gate::blocking_violation(state) {
         return Err(violation);
     }
     if state.stop.set && !state.stop.keep_undos {
@@ -44,35 +40,9 @@ pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violati
     }
     // An entry that has released its reservation must reserve budget again (I4).
     if !entry.reserves() {
-        check_new_budget(state, entry)?;
+        undo_budget::check_new_budget(state, entry)?;
     }
     Ok(())
-}
-
-/// Returns the number of pods that the undo takes down. Lifting a quarantine brings pods back and takes none, so that it is always possible.
-fn cost(state: &State, parent: &Entry) -> u32 {
-    let lifts = parent.view.work.action().kind() == RemediationKind::Quarantine;
-    if lifts && state.rule_level() >= RuleLevel::FOURTH { 0 } else { parent.view.cost_pods }
-}
-
-/// Checks whether the undo of an entry that has released its reservation can have a new one.
-fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Violation> {
-    let (cluster, cost) = (entry.cluster(), cost(state, entry));
-    if cost == 0 && entry.view.cost_pods > 0 {
-        return Ok(());
-    }
-    let old = |why: String| Violation::new(LimitRule::StaleFacts, None, why);
-    let Some(known) = state.clusters.get(cluster).and_then(|b| b.facts.as_ref()) else {
-        return Err(old(format!("no observer has said anything of {cluster} yet")));
-    };
-    // Pods of an action that was just released may still be down, and older facts count them as
-    // Picket's own [M10].
-    if !facts::read_after_release(state, cluster) && !is_planted(Fault::UndoAnewOnOldFacts) {
-        return Err(old(format!("the facts of {cluster} were read before the last act ended: the next reading will do")));
-    }
-    let reserved = budget::reserved(state, cluster, Some(entry.id()));
-    let broken = check_budget(&state.settings.limits, known, entry.view.work.action(), cost, &reserved);
-    broken.into_iter().next().map_or(Ok(()), Err)
 }
 
 /// Checks whether a settled action can still be undone. Its entry stays settled, and the undo reserves its own budget.
@@ -107,41 +77,10 @@ pub(crate) fn begin(state: &mut State, id: &EntryId, event: LedgerEvent) -> Resu
     };
     let child_id = state.next_entry_id();
     // An entry that has released its reservation reserves again only what its undo takes.
-    let cost = if parent.reserves() { parent.view.cost_pods } else { cost(state, &parent) };
+    let cost = if parent.reserves() { parent.view.cost_pods } else { undo_budget::cost(state, &parent) };
     let reached = ledger::step_with(state, id, event, |e| (e.view.child, e.view.cost_pods) = (Some(child_id.clone()), cost))?;
     make_child(state, &parent, receipt, child_id);
     Ok(reached)
-}
-
-/// Updates a settled action when its undo changes state. The action stays settled, and pages an operator if the undo had no effect [M14].
-pub(crate) fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: EntryState) {
-    use EntryState as S;
-    let pages = match at {
-        S::Observing => false,
-        S::Denied | S::Expired | S::Cancelled | S::Failed | S::Indeterminate => true,
-        _ => return,
-    };
-    if state.rule_level() < RuleLevel::FOURTH {
-        return;
-    }
-    let why = state.entries.get(child).and_then(|child| match &child.view.report {
-        Some(Report::CannotTell { why, .. }) => Some(why.clone()),
-        _ => child.view.why_not_done(),
-    });
-    let Some(entry) = state.entries.get_mut(id) else { return };
-    let reason = Violation::new(LimitRule::NotPossible, None, why.unwrap_or_else(|| format!("{child} ended without effect")));
-    (entry.view.paging, entry.view.violations) = (pages, if pages { vec![reason] } else { Vec::new() });
-    ledger::record(state, id);
-}
-
-/// Returns why the undo of a settled action cannot have its permit yet. It had to wait for its scope, so it has no reservation, and its parent
-/// has released its own. `None` for all other undos.
-pub(crate) fn lacks_budget(state: &State, entry: &Entry) -> Option<Violation> {
-    let parent = entry.view.parent.as_ref().and_then(|parent| state.entries.get(parent))?;
-    if parent.reserves() || entry.reserves() || state.rule_level() < RuleLevel::FOURTH {
-        return None;
-    }
-    check_new_budget(state, parent).err()
 }
 
 fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: EntryId) {
@@ -149,7 +88,7 @@ fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: Ent
     let mut child = new_entry(child_id, Work::Undo { action: parent.view.work.action().clone(), receipt }, parent.view.proposal.clone());
     child.view.parent = Some(id.clone());
     child.view.severity = parent.view.severity;
-    child.view.cost_pods = cost(state, parent);
+    child.view.cost_pods = undo_budget::cost(state, parent);
     // The evidence is the observer's grade or a person's request. Both are new.
     child.evidence_echo = state.now();
     // The undo takes over its parent's scopes with new tokens in the same command, so that no other
@@ -171,7 +110,7 @@ fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: Ent
 }
 
 fn begin_for_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
-    if let Err(violation) = stop::check_consent(state, shown).and_then(|()| check_can_begin(state, id)) {
+    if let Err(violation) = authority::check_consent(state, shown).and_then(|()| check_can_begin(state, id)) {
         return Reply::Refused { violations: vec![violation] };
     }
     begin(state, id, LedgerEvent::BeginUndo).map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
@@ -183,7 +122,7 @@ pub(crate) fn by_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
         None => Reply::Refused { violations: vec![authority::unknown_entry(id)] },
         Some(EntryState::Observing | EntryState::Inconclusive) => begin_for_human(state, id, shown),
         Some(EntryState::Settled) if state.rule_level() >= RuleLevel::THIRD => {
-            if let Err(violation) = stop::check_consent(state, shown).and_then(|()| check_can_begin_late(state, id)) {
+            if let Err(violation) = authority::check_consent(state, shown).and_then(|()| check_can_begin_late(state, id)) {
                 return Reply::Refused { violations: vec![violation] };
             }
             begin_late(state, id);

@@ -1,6 +1,6 @@
 //! Checks the sizes and numbers in a command before any other code uses it.
 
-use crate::{bounds, restore};
+use crate::bounds;
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, PODS_MAX, ServiceFacts};
 use picket_core::ids::{ClusterName, RequestId, ServiceId};
@@ -8,6 +8,7 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::membership::MemberChange;
 use picket_core::outcome::{Receipt, Report};
 use picket_core::proposal::{Proposal, Work};
+use picket_core::restore::JournaledAct;
 use serde::Serialize;
 
 const ID_BYTES_MAX: usize = 256;
@@ -77,7 +78,7 @@ pub(crate) fn check_command(command: &Command) -> Result<(), Violation> {
             Err(bounds::full("answers to forget", requests.len(), FORGET_MAX, "requests in one command"))
         }
         Command::UploadJournal { acts, .. } => {
-            restore::check_page(acts)?;
+            check_journal_page(acts)?;
             acts.iter().try_for_each(|act| {
                 check_id("the entry id", act.claim.entry.as_str())?;
                 check_id("before_digest", act.claim.before_digest.0.as_str())?;
@@ -179,4 +180,13 @@ fn receipt(r: &Receipt) -> Result<(), Violation> {
 fn size_of_json<T: Serialize>(value: &T) -> usize {
     // A value that cannot be serialised is refused as too long.
     serde_json::to_vec(value).map_or(usize::MAX, |bytes| bytes.len())
+}
+
+/// Checks the size of a journal page.
+fn check_journal_page(acts: &[JournaledAct]) -> Result<(), Violation> {
+    const PAGE_MAX: usize = 256;
+    if acts.len() > PAGE_MAX {
+        return Err(bounds::full("journal page", acts.len(), PAGE_MAX, "acts in one page"));
+    }
+    Ok(())
 }

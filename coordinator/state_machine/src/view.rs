@@ -1,8 +1,8 @@
 //! What clients can read: the status, leases, entries and changes.
 
-use crate::lease::{Holder, Lease};
-use crate::state::State;
-use crate::{planted, restore, sample, stop};
+use crate::data::leases::{Holder, Lease};
+use crate::state::{State, fault_hooks};
+use crate::{restore_gate, sample, stop};
 use picket_core::coordination::{BreakerView, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView};
 use picket_core::ids::{AgentKind, ClusterName, EntryId};
 use picket_core::invariants::Invariant;
@@ -23,7 +23,7 @@ impl State {
     /// Returns a summary of the state. The node adds the leader.
     #[must_use]
     pub fn status(&self) -> CoordinatorStatus {
-        if let Some(before) = planted::stale(self) {
+        if let Some(before) = fault_hooks::stale(self) {
             return before.status();
         }
         let phases = AgentKind::ALL.into_iter().map(|agent| {
@@ -48,7 +48,7 @@ impl State {
             breakers: self.breakers(),
             policy_version: self.policy_version,
             backup_revision: self.backup_revision,
-            restore: restore::view(self),
+            restore: restore_gate::view(self),
         }
     }
 

@@ -1,0 +1,130 @@
+//! The entry point of the state machine: checks a command and dispatches it.
+
+use crate::level::RuleLevel;
+use crate::planted::{Fault, is_planted};
+use crate::reply::{Reply, Response};
+use crate::state::{State, fault_hooks};
+use crate::token::COUNTER_MAX;
+use crate::{approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade, history_limits, members, phase, policy, propose, queue, report, restore, stop, undo, validation, withdraw};
+use picket_core::coordination::{Attributed, Command};
+use picket_core::limits::LimitRule;
+use picket_core::time::Timestamp;
+
+/// Executes one command. `at` is the leader's clock when it proposed the command.
+///
+/// A retry (same principal, same request id) gets the first answer and changes nothing. A command
+/// of a deposed leader changes nothing, and its answer is not stored, so the client can send the
+/// same request again to the new leader.
+#[must_use]
+pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Response {
+    let (principal, request, command) = (&attributed.principal, &attributed.request.request_id, &attributed.request.command);
+    let nothing = |answer| Response { answer, changed: Vec::new() };
+    fault_hooks::remember_for_stale_reads(state);
+    if state.clock.is_deposed(attributed.proposer) && !(is_planted(Fault::ExpiryByDeposed) && matches!(command, Command::Tick)) {
+        return nothing(Reply::refused(LimitRule::Deposed, "another node has led since this was put into the log: send it again"));
+    }
+    let at = fault_hooks::clock_of_this_node(state, at);
+    let extension_ms = state.clock.advance(attributed.proposer, command, at, state.settings.clock_jump_ms);
+    if extension_ms > 0 {
+        state.leases.postpone(extension_ms);
+        state.waiting.postpone(extension_ms);
+    }
+    if let Some(first) = state.dedupe.find(principal, request) {
+        return nothing(first.clone());
+    }
+    if let Err(why) = validation::check_request(request) {
+        return nothing(Reply::refused(LimitRule::Malformed, why));
+    }
+    let now = state.now();
+    // These commands can be repeated without harm. Storing their answers would only displace
+    // others.
+    let idempotent = matches!(command, Command::Tick | Command::ForgetAnswers { .. });
+    if !idempotent && let Err(full) = state.dedupe.ensure_capacity(principal, now, &state.settings) {
+        return nothing(Reply::Refused { violations: vec![full] });
+    }
+    let before = state.own_violations();
+    // Deadlines that have passed take effect before the command.
+    expiry::expire(state);
+    let checked = authority::authorize(state, principal, command).and_then(|()| validation::check_command(command));
+    let answer = match checked {
+        Err(violation) => Reply::Refused { violations: vec![violation] },
+        Ok(()) if state.tokens.is_exhausted() && needs_token(command) => {
+            bounds::refuse("tokens", COUNTER_MAX as usize, COUNTER_MAX as usize, "tokens of this restore epoch are spent: restore a backup")
+        }
+        Ok(()) => dispatch(state, attributed),
+    };
+    queue::grant_free_scopes(state);
+    phase::demote_on_internal_violation(state, before);
+    // A client that waits repeats the same request, and must then get a new answer.
+    if !idempotent && !matches!(answer, Reply::Waiting { .. }) {
+        state.dedupe.insert(principal, request, &answer, now);
+    }
+    Response { answer, changed: state.end_command() }
+}
+
+const fn needs_token(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Propose { .. }
+            | Command::ProposeRuled { .. }
+            | Command::Register
+            | Command::AcquireLease { .. }
+            | Command::QueueLease { .. }
+    )
+}
+
+fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
+    let who = &attributed.principal;
+    match &attributed.request.command {
+        Command::Propose { proposal } => propose::propose(state, proposal, None),
+        Command::ProposeRuled { proposal, ruled } => propose::propose(state, proposal, Some(ruled)),
+        Command::Refresh { entry, digest, evidence_echo } => approval::refresh(state, entry, digest, *evidence_echo),
+        Command::Approve { entry, digest, stop_epoch } => approval::approve(state, who, entry, digest, *stop_epoch),
+        Command::Deny { entry, why } => approval::deny(state, who, entry, why),
+        Command::Withdraw { entry, actuator_epoch, why } => withdraw::withdraw(state, who, entry, *actuator_epoch, why),
+        Command::Register => epochs::register(state, who),
+        Command::PostFacts { facts } => facts::post(state, facts),
+        Command::PostChanges { facts, since, gone } => facts::post_changes(state, facts, *since, gone),
+        Command::Claim { claim } => claim::claim(state, claim),
+        Command::Report { entry, actuator_epoch, report } => report::report(state, entry, *actuator_epoch, report),
+        Command::FenceRaised { actuator_epoch, stop_epoch } => epochs::fence_raised(state, who, *actuator_epoch, *stop_epoch),
+        Command::ForeignEvidence { entry, observer_epoch, evidence } => foreign::record_evidence(state, entry, *observer_epoch, evidence),
+        Command::Grade { entry, observer_epoch, outcome } => grade::grade(state, entry, *observer_epoch, outcome),
+        Command::Undo { entry, stop_epoch } => undo::by_human(state, entry, *stop_epoch),
+        Command::Resolve { entry, resolution } => undo::resolve(state, entry, *resolution),
+        Command::Stop { keep_undos } => stop::stop(state, who, *keep_undos),
+        Command::Resume { stop_epoch } => stop::resume(state, who, *stop_epoch),
+        Command::SetPhase { agent, phase, stop_epoch, why } => phase::set(state, who, *agent, *phase, *stop_epoch, why),
+        Command::Adjudicate { adjudication } => phase::adjudicate(state, adjudication),
+        Command::ReportViolation { invariant, agent, detail } => phase::violation_reported(state, who, *invariant, *agent, detail),
+        Command::AcquireLease { scopes, ttl_ms } => automation::acquire(state, who, scopes, *ttl_ms),
+        Command::QueueLease { scopes, ttl_ms, priority } => {
+            automation::acquire_or_queue(state, who, &attributed.request.request_id, scopes, *ttl_ms, *priority)
+        }
+        Command::RenewLease { scope, token, ttl_ms } => automation::renew(state, who, scope, *token, *ttl_ms),
+        Command::ReleaseLease { scope, token } => automation::release(state, who, scope, *token),
+        Command::ForgetAnswers { requests } => {
+            state.dedupe.remove_acknowledged(who, requests);
+            Reply::Done
+        }
+        Command::SetPolicy { policy } => policy::set(state, policy),
+        Command::RestartEvidence { agent, why } => phase::restart_evidence(state, who, *agent, why),
+        Command::UploadJournal { actuator_epoch, acts, last } => restore::upload(state, who, *actuator_epoch, acts, *last),
+        Command::BackupTaken { revision } => restore::backup_taken(state, *revision),
+        Command::WaiveJournal { cluster, .. } => restore::waive(state, cluster),
+        Command::RetireCluster { cluster, .. } => restore::retire(state, cluster),
+        Command::ResetBreaker { cluster, .. } => history_limits::reset(state, who, cluster),
+        Command::ChangeMembers { change } => members::change(state, who, change),
+        Command::RaiseRules { level } => raise_rule_level(state, *level),
+        Command::Tick => {
+            expiry::prune(state);
+            Reply::Done
+        }
+    }
+}
+
+/// Raises the rule level, starting with the next command. It never falls.
+pub(crate) fn raise_rule_level(state: &mut State, level: u16) -> Reply {
+    state.rule_level = state.rule_level.max(RuleLevel(level));
+    Reply::Done
+}

@@ -1,0 +1,76 @@
+//! The facts, reservations and recent activity of one cluster.
+
+use crate::data::restore::JournalStatus;
+use picket_core::action::Remediation;
+use picket_core::coordination::BreakerView;
+use picket_core::facts::ClusterFacts;
+use picket_core::ids::ServiceId;
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+
+/// Maximum number of actions per hour that are kept for a cluster. No configured rate can be
+/// higher.
+pub(crate) const RECENT_ACTIONS_MAX: usize = 1024;
+
+/// What the coordinator knows about a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ClusterRecord {
+    pub observer_epoch: u64,
+    pub actuator_epoch: u64,
+    pub facts: Option<ClusterFacts>,
+    /// When an action last released budget.
+    pub released_at: Option<Timestamp>,
+    /// Pods that are reserved now.
+    pub reserved_pods: u32,
+    /// Pods that could be reserved when the newest reservation was made.
+    pub allowed_pods: u32,
+    /// The cluster's targets are fenced up to this stop epoch.
+    pub fence_stop_epoch: u64,
+    /// True once an actuator has registered. From then on there are targets that must be fenced.
+    pub needs_fence: bool,
+    /// Whether the actuator's journal was read after a restore.
+    pub journal: JournalStatus,
+    /// History of the last hour.
+    #[serde(default)]
+    pub recent: RecentActivity,
+}
+
+/// History of a cluster within the last hour.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RecentActivity {
+    /// Claimed actions, without undos.
+    pub acts: VecDeque<RecentAction>,
+    /// Times at which actions ended badly.
+    pub failures: VecDeque<Timestamp>,
+    /// Set while the breaker is open. It blocks all actions in the cluster until a person resets
+    /// it.
+    pub breaker: Option<BreakerView>,
+    /// Start of the current series of readings without a gap.
+    pub watched_since: Option<Timestamp>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RecentAction {
+    pub at: Timestamp,
+    pub service: ServiceId,
+    pub remediation: Remediation,
+}
+
+impl RecentActivity {
+    pub(crate) fn prune(&mut self, before: Timestamp) {
+        while self.acts.front().is_some_and(|act| act.at <= before) || self.acts.len() > RECENT_ACTIONS_MAX {
+            self.acts.pop_front();
+        }
+        while self.failures.front().is_some_and(|at| *at <= before) || self.failures.len() > RECENT_ACTIONS_MAX {
+            self.failures.pop_front();
+        }
+    }
+
+    /// Records a reading. A long gap starts a new series.
+    pub(crate) fn record_reading(&mut self, now: Timestamp, gap_ms: Option<i64>, facts_ttl_ms: i64) {
+        if self.watched_since.is_none() || gap_ms.is_none_or(|gap| gap > 3 * facts_ttl_ms) {
+            self.watched_since = Some(now);
+        }
+    }
+}

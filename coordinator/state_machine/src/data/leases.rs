@@ -1,0 +1,312 @@
+//! The table of leases and its indexes.
+
+use crate::planted::{Fault, is_planted};
+use picket_core::ids::{EntryId, RequestId};
+use picket_core::scope::{FencingToken, Scope};
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Holder {
+    /// An entry of the ledger. The lease ends with the entry, not with time.
+    Entry(EntryId),
+    /// Other automation. The lease expires.
+    Principal(String),
+}
+
+impl Holder {
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Self::Entry(id) => id.to_string(),
+            Self::Principal(name) => name.clone(),
+        }
+    }
+}
+
+/// The conditions of a lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LeaseTerms {
+    pub expires_at: Timestamp,
+    /// The requested length. A queued request gets it in full when it picks up its lease.
+    pub ttl_ms: i64,
+    /// Priority of other automation. For an entry it is computed from the entry.
+    pub priority: u8,
+    /// Set if the lease was granted out of turn after a long wait. It is not preempted before this
+    /// time.
+    pub protected_until: Option<Timestamp>,
+    /// The queued request that the lease was granted to, until the client picks it up.
+    pub offered: Option<RequestId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lease {
+    pub holder: Holder,
+    /// Sorted by scope.
+    pub scopes: Vec<(Scope, FencingToken)>,
+    pub terms: LeaseTerms,
+    /// When the holder is preempted, because a waiter with precedence wants one of the scopes. A
+    /// claimed action is not preempted.
+    pub preempt_at: Option<Timestamp>,
+}
+
+impl Lease {
+    pub(crate) fn tokens(&self) -> BTreeMap<Scope, FencingToken> {
+        self.scopes.iter().cloned().collect()
+    }
+
+    pub(crate) fn token_of(&self, scope: &Scope) -> Option<FencingToken> {
+        self.scopes.iter().find(|(s, _)| s == scope).map(|(_, token)| *token)
+    }
+
+    pub(crate) const fn is_foreign(&self) -> bool {
+        matches!(self.holder, Holder::Principal(_))
+    }
+}
+
+/// The token of the lease's first scope. It is unique.
+pub(crate) type LeaseId = u64;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Stored")]
+pub(crate) struct Leases {
+    /// Shared with a snapshot that is being written.
+    live: BTreeMap<LeaseId, Arc<Lease>>,
+    /// The last tokens of free scopes, oldest first. Tokens of forgotten scopes increase too,
+    /// because all scopes share one counter.
+    last: BTreeMap<FencingToken, Scope>,
+    #[serde(skip)]
+    index: Index,
+}
+
+/// Lookup tables that are computed from the leases.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Index {
+    held: BTreeMap<Scope, LeaseId>,
+    by_expiry: BTreeSet<(Timestamp, LeaseId)>,
+    under_notice: BTreeSet<LeaseId>,
+    offered: BTreeMap<(String, RequestId), LeaseId>,
+    foreign: usize,
+    last_of: BTreeMap<Scope, FencingToken>,
+    /// Scopes that the current command released. Empty between commands.
+    freed: BTreeSet<Scope>,
+}
+
+#[derive(Deserialize)]
+struct Stored {
+    live: BTreeMap<LeaseId, Arc<Lease>>,
+    last: BTreeMap<FencingToken, Scope>,
+}
+
+impl From<Stored> for Leases {
+    fn from(stored: Stored) -> Self {
+        let mut leases = Self::default();
+        for (token, scope) in stored.last {
+            leases.remember(scope, token);
+        }
+        for (id, lease) in stored.live {
+            leases.insert(id, lease);
+        }
+        leases
+    }
+}
+
+impl Leases {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (LeaseId, &Lease)> {
+        self.live.iter().map(|(id, lease)| (*id, &**lease))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.live.len()
+    }
+
+    /// Takes the index out while a copy is made that is only stored. [`Leases::put_index`] puts it
+    /// back.
+    pub(crate) fn take_index(&mut self) -> Index {
+        std::mem::take(&mut self.index)
+    }
+
+    pub(crate) fn put_index(&mut self, index: Index) {
+        self.index = index;
+    }
+
+    /// Returns the number of leases of other automation.
+    pub(crate) const fn foreign(&self) -> usize {
+        self.index.foreign
+    }
+
+    pub(crate) fn id_at(&self, scope: &Scope) -> Option<LeaseId> {
+        self.index.held.get(scope).copied()
+    }
+
+    pub(crate) fn at(&self, scope: &Scope) -> Option<&Lease> {
+        self.get(self.id_at(scope)?)
+    }
+
+    pub(crate) fn get(&self, id: LeaseId) -> Option<&Lease> {
+        self.live.get(&id).map(|lease| &**lease)
+    }
+
+    pub(crate) fn all_free(&self, scopes: &[Scope]) -> bool {
+        is_planted(Fault::LeaseGrantedWhileHeld) || scopes.iter().all(|s| !self.index.held.contains_key(s))
+    }
+
+    pub(crate) fn is_held_by(&self, scope: &Scope, entry: &EntryId) -> bool {
+        self.at(scope).is_some_and(|l| matches!(&l.holder, Holder::Entry(id) if id == entry))
+    }
+
+    pub(crate) fn holds_with(&self, scope: &Scope, entry: &EntryId, token: FencingToken) -> bool {
+        self.is_held_by(scope, entry) && self.at(scope).and_then(|l| l.token_of(scope)) == Some(token)
+    }
+
+    /// Returns the lease that was granted to a queued request and is not picked up yet.
+    pub(crate) fn offered_to(&self, principal: &str, request: &RequestId) -> Option<LeaseId> {
+        self.index.offered.get(&(principal.to_owned(), request.clone())).copied()
+    }
+
+    /// Returns the newest known token of a scope.
+    pub(crate) fn last_token(&self, scope: &Scope) -> Option<FencingToken> {
+        self.at(scope).and_then(|l| l.token_of(scope)).or_else(|| self.index.last_of.get(scope).copied())
+    }
+
+    pub(crate) fn under_notice(&self) -> Vec<LeaseId> {
+        self.index.under_notice.iter().copied().collect()
+    }
+
+    /// Returns the scopes that were released since the last call.
+    pub(crate) fn take_freed(&mut self) -> BTreeSet<Scope> {
+        std::mem::take(&mut self.index.freed)
+    }
+
+    pub(crate) fn first_expiry(&self) -> Option<(Timestamp, LeaseId)> {
+        self.index.by_expiry.first().copied()
+    }
+
+    /// Returns when the next lease expires or is preempted.
+    pub(crate) fn due_next(&self) -> Option<Timestamp> {
+        let preempted = self.index.under_notice.iter().filter_map(|id| self.live.get(id)?.preempt_at);
+        preempted.chain(self.index.by_expiry.first().map(|(at, _)| *at)).min()
+    }
+
+    pub(crate) fn insert(&mut self, id: LeaseId, lease: Arc<Lease>) {
+        for (scope, _) in &lease.scopes {
+            self.index.held.insert(scope.clone(), id);
+            if let Some(token) = self.index.last_of.remove(scope) {
+                self.last.remove(&token);
+            }
+        }
+        self.index.by_expiry.insert((lease.terms.expires_at, id));
+        if lease.preempt_at.is_some() {
+            self.index.under_notice.insert(id);
+        }
+        if let (Holder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered) {
+            self.index.offered.insert((name.clone(), request.clone()), id);
+        }
+        self.index.foreign += usize::from(lease.is_foreign());
+        self.live.insert(id, lease);
+    }
+
+    pub(crate) fn remove(&mut self, id: LeaseId) -> Option<Lease> {
+        let lease = self.live.remove(&id)?;
+        for (scope, token) in &lease.scopes {
+            if self.index.held.get(scope) == Some(&id) {
+                self.index.held.remove(scope);
+                self.remember(scope.clone(), *token);
+                self.index.freed.insert(scope.clone());
+            }
+        }
+        self.index.by_expiry.remove(&(lease.terms.expires_at, id));
+        self.index.under_notice.remove(&id);
+        if let (Holder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered) {
+            self.index.offered.remove(&(name.clone(), request.clone()));
+        }
+        self.index.foreign -= usize::from(lease.is_foreign());
+        Some(Arc::unwrap_or_clone(lease))
+    }
+
+    fn remember(&mut self, scope: Scope, token: FencingToken) {
+        self.index.last_of.insert(scope.clone(), token);
+        self.last.insert(token, scope);
+    }
+
+    /// Ends the lease that an entry holds on this scope, if there is one.
+    pub(crate) fn release_if_held_by(&mut self, scope: &Scope, entry: &EntryId) -> Option<Lease> {
+        if !self.is_held_by(scope, entry) {
+            return None;
+        }
+        self.remove(self.id_at(scope)?)
+    }
+
+    pub(crate) fn set_expiry(&mut self, id: LeaseId, at: Timestamp) {
+        if let Some(lease) = self.live.get_mut(&id).map(Arc::make_mut) {
+            self.index.by_expiry.remove(&(lease.terms.expires_at, id));
+            lease.terms.expires_at = at;
+            self.index.by_expiry.insert((at, id));
+        }
+    }
+
+    pub(crate) fn set_notice(&mut self, id: LeaseId, at: Option<Timestamp>) {
+        let Some(lease) = self.live.get_mut(&id).map(Arc::make_mut) else { return };
+        lease.preempt_at = at;
+        if at.is_some() {
+            self.index.under_notice.insert(id);
+        } else {
+            self.index.under_notice.remove(&id);
+        }
+    }
+
+    /// Hands a granted lease to the request that was queued for it. Its length counts from now.
+    pub(crate) fn pick_up(&mut self, id: LeaseId, now: Timestamp) -> Option<&Lease> {
+        let lease = Arc::make_mut(self.live.get_mut(&id)?);
+        if let (Holder::Principal(name), Some(request)) = (&lease.holder, lease.terms.offered.take()) {
+            self.index.offered.remove(&(name.clone(), request));
+        }
+        let until = now.plus_ms(lease.terms.ttl_ms);
+        let until = lease.preempt_at.map_or(until, |at| until.min(at.max(now)));
+        self.set_expiry(id, until);
+        self.get(id)
+    }
+
+    /// Extends the leases of other automation after a change of leader has moved the clock. It
+    /// touches all of them, but this is rare.
+    pub(crate) fn postpone(&mut self, ms: i64) {
+        let foreign: Vec<(LeaseId, Timestamp)> =
+            self.live.iter().filter(|(_, l)| l.is_foreign()).map(|(id, l)| (*id, l.terms.expires_at.plus_ms(ms))).collect();
+        for (id, at) in foreign {
+            self.set_expiry(id, at);
+        }
+    }
+
+    /// Forgets the oldest tokens of free scopes, if there are more than `max`.
+    pub(crate) fn forget_tokens(&mut self, max: usize) {
+        while self.last.len() > max {
+            if let Some((_, scope)) = self.last.pop_first() {
+                self.index.last_of.remove(&scope);
+            }
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn tokens_remembered(&self) -> usize {
+        self.last.len()
+    }
+
+    /// Returns the contradictions between the leases and their index.
+    pub(crate) fn contradictions(&self) -> Vec<String> {
+        let mut found = Vec::new();
+        for (id, lease) in &self.live {
+            for (scope, _) in &lease.scopes {
+                if self.index.held.get(scope) != Some(id) {
+                    found.push(format!("{scope} has two live leases: {} holds one of them", lease.holder.name()));
+                }
+            }
+        }
+        let built = Self::from(Stored { live: self.live.clone(), last: self.last.clone() });
+        if found.is_empty() && built.index != self.index {
+            found.push("the index of the leases is not that of the leases".to_owned());
+        }
+        found
+    }
+}

@@ -1,0 +1,59 @@
+//! The phases of the agents, and the diagnoses that await judgement.
+
+use picket_core::ids::{AgentKind, IncidentId};
+use picket_core::phase::{Phase, PhaseState};
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The phases of all agents, and the episodes of the last day.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Phases {
+    pub by_agent: BTreeMap<AgentKind, PhaseState>,
+    /// When each episode was counted, by `agent/episode`.
+    pub episodes: BTreeMap<String, Timestamp>,
+    /// Diagnoses that a person must judge.
+    #[serde(default)]
+    pub sample: Sample,
+}
+
+impl Phases {
+    /// Returns the phase of an agent. Agents start in Observe.
+    pub(crate) fn of(&self, agent: AgentKind) -> Phase {
+        self.by_agent.get(&agent).map_or(Phase::Observe, |s| s.phase)
+    }
+
+    pub(crate) fn state_of(&self, agent: AgentKind) -> PhaseState {
+        self.by_agent.get(&agent).cloned().unwrap_or_default()
+    }
+
+    /// Returns the state of an agent, including the evidence of the days that have ended by now.
+    pub(crate) fn state_at(&self, agent: AgentKind, now: Timestamp, day_ms: i64) -> PhaseState {
+        let mut known = self.state_of(agent);
+        known.groups.end_days_before(day(now, day_ms));
+        known
+    }
+
+    /// Removes episodes that may be counted again.
+    pub(crate) fn prune(&mut self, now: Timestamp, episode_ms: i64) {
+        self.episodes.retain(|_, at| now.since_ms(*at) < episode_ms);
+    }
+}
+
+/// Returns the day's number. Episodes are grouped by day, and the same episode counts once a day.
+pub(crate) const fn day(now: Timestamp, day_ms: i64) -> i64 {
+    now.0.div_euclid(day_ms)
+}
+
+/// Diagnoses that wait for a judgement, ordered by deadline, because every command checks the first
+/// one.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Sample(pub VecDeque<PendingJudgement>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PendingJudgement {
+    pub incident: IncidentId,
+    pub agent: AgentKind,
+    pub cause: String,
+    pub by: Timestamp,
+}

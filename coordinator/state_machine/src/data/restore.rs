@@ -1,0 +1,28 @@
+//! The progress of a restore from backup.
+
+use picket_core::ids::EntryId;
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// A restore that no person has released yet.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Restore {
+    pub by: String,
+    pub since: Timestamp,
+    pub ready_at: Timestamp,
+    pub unknown: Vec<EntryId>,
+    pub unknown_total: u64,
+}
+
+/// Whether the journal of a cluster's actuator was read after a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum JournalStatus {
+    /// The journal is not needed.
+    #[default]
+    NotNeeded,
+    /// The actuator has not uploaded it yet.
+    Missing,
+    /// It was read, or a person has waived it.
+    Settled,
+}

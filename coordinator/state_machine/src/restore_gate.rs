@@ -1,0 +1,61 @@
+//! Blocks actions after a restore until its conditions are met and an operator releases it [M13].
+
+use crate::data::restore::JournalStatus;
+use crate::fences;
+use crate::planted::{Fault, is_planted};
+use crate::reply::Reply;
+use crate::state::State;
+use picket_core::ids::ClusterName;
+use picket_core::limits::{LimitRule, Violation};
+use picket_core::restore::RestoreView;
+
+/// Returns the violation that blocks permits, claims and undos until the restore is released.
+pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
+    let restore = state.restore.as_ref().filter(|_| !is_planted(Fault::OldPermitAfterRestore))?;
+    let mut missing = missing(state);
+    missing.push("a person must release it".to_owned());
+    let why = format!("restored from a backup by {}: {}", restore.by, missing.join("; "));
+    Some(Violation::new(LimitRule::Restoring, None, why))
+}
+
+/// Returns what the release still needs, apart from the person's confirmation.
+pub(crate) fn missing(state: &State) -> Vec<String> {
+    let Some(view) = view(state) else { return Vec::new() };
+    let names = |clusters: &[ClusterName]| clusters.iter().map(ClusterName::as_str).collect::<Vec<_>>().join(", ");
+    let mut missing = Vec::new();
+    if !view.fences_missing.is_empty() {
+        missing.push(format!("the sinks of {} are not fenced at this epoch", names(&view.fences_missing)));
+    }
+    if !view.journals_missing.is_empty() {
+        missing.push(format!("the journals of {} were neither uploaded nor waived", names(&view.journals_missing)));
+    }
+    if state.now() < view.ready_at {
+        missing.push(format!("cooldowns and acts of the lost life may last until {}", view.ready_at));
+    }
+    missing
+}
+
+/// Returns the restore as clients see it.
+pub(crate) fn view(state: &State) -> Option<RestoreView> {
+    let restore = state.restore.as_ref()?;
+    let journals = state.clusters.iter().filter(|(_, book)| book.journal == JournalStatus::Missing);
+    Some(RestoreView {
+        by: restore.by.clone(),
+        since: restore.since,
+        ready_at: restore.ready_at,
+        fences_missing: fences::unfenced(state).into_iter().collect(),
+        journals_missing: journals.map(|(cluster, _)| cluster.clone()).collect(),
+        unknown_acts: restore.unknown.clone(),
+        unknown_acts_total: restore.unknown_total,
+    })
+}
+
+/// Ends the restore at a person's request, if nothing is missing.
+pub(crate) fn release(state: &mut State) -> Result<(), Reply> {
+    let missing = missing(state);
+    if !missing.is_empty() {
+        return Err(Reply::refused(LimitRule::Restoring, missing.join("; ")));
+    }
+    state.restore = None;
+    Ok(())
+}
