@@ -7,18 +7,18 @@ use serde_json::{Value, json};
 
 const ROLES: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
 /// The namespace of the shipped roles.
-const HOME: &str = "picket";
+const DEFAULT_NAMESPACE: &str = "picket";
 const ACCOUNT: &str = "observer";
 const ROLE: &str = "picket-observer";
 /// The requested lifetime of a token. The API server may grant less.
-const TOKEN_LASTS_S: u32 = 86_400;
+const TOKEN_LIFETIME_S: u32 = 86_400;
 
 /// The service account of an observer and its permissions, for all namespaces or for some.
 #[derive(Clone, Debug)]
 pub struct ObserverAccount {
     objects: Vec<Value>,
     /// The namespace of the account.
-    home: String,
+    account_namespace: String,
 }
 
 impl ObserverAccount {
@@ -30,9 +30,9 @@ impl ObserverAccount {
     #[must_use]
     pub fn of(namespaces: &[String]) -> Self {
         let shipped: Vec<Value> = serde_saphyr::from_multiple(ROLES).expect("the shipped roles are YAML");
-        let Some(home) = namespaces.first() else {
-            let is_observers = |object: &Value| [HOME, ACCOUNT, ROLE].iter().any(|name| object["metadata"]["name"] == *name);
-            return Self { objects: shipped.into_iter().filter(is_observers).collect(), home: HOME.to_owned() };
+        let Some(account_namespace) = namespaces.first() else {
+            let is_observers = |object: &Value| [DEFAULT_NAMESPACE, ACCOUNT, ROLE].iter().any(|name| object["metadata"]["name"] == *name);
+            return Self { objects: shipped.into_iter().filter(is_observers).collect(), account_namespace: DEFAULT_NAMESPACE.to_owned() };
         };
         let rules = shipped.iter().find(|object| object["kind"] == "ClusterRole" && object["metadata"]["name"] == ROLE);
         let mut rules = rules.map(|role| role["rules"].clone()).unwrap_or_default();
@@ -42,15 +42,15 @@ impl ObserverAccount {
                 rule["apiGroups"] != json!(["admissionregistration.k8s.io"]) && rule["apiGroups"] != json!(["apiregistration.k8s.io"])
             });
         }
-        let mut objects = vec![json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": home}})];
+        let mut objects = vec![json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": account_namespace}})];
         for namespace in namespaces {
             let (version, metadata) = ("rbac.authorization.k8s.io/v1", json!({"name": ROLE, "namespace": namespace}));
             objects.push(json!({"apiVersion": version, "kind": "Role", "metadata": metadata, "rules": rules}));
             objects.push(json!({"apiVersion": version, "kind": "RoleBinding", "metadata": metadata,
                 "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": ROLE},
-                "subjects": [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": home}]}));
+                "subjects": [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": account_namespace}]}));
         }
-        Self { objects, home: home.clone() }
+        Self { objects, account_namespace: account_namespace.clone() }
     }
 
     /// Creates missing objects and corrects those that differ.
@@ -74,12 +74,12 @@ impl ObserverAccount {
     /// Returns an error if the credentials do not allow it or the server does not answer.
     pub async fn token(&self, server: &ApiObjects) -> PortResult<String> {
         let request =
-            json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": TOKEN_LASTS_S}});
-        let path = format!("/api/v1/namespaces/{}/serviceaccounts/{ACCOUNT}/token", self.home);
-        let what = || format!("token of {}/{ACCOUNT}", self.home);
+            json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": TOKEN_LIFETIME_S}});
+        let path = format!("/api/v1/namespaces/{}/serviceaccounts/{ACCOUNT}/token", self.account_namespace);
+        let what = || format!("token of {}/{ACCOUNT}", self.account_namespace);
         let answer = server.call(what(), Call::Write, "POST", path, "application/json", request.to_string().into_bytes()).await?;
         let token = answer.pointer("/status/token").and_then(Value::as_str);
-        token.map(ToOwned::to_owned).ok_or_else(|| PortError::Refused { what: what(), why: "the answer has no token".to_owned() })
+        token.map(ToOwned::to_owned).ok_or_else(|| PortError::Refused { what: what(), why: "the response contains no token".to_owned() })
     }
 }
 
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_account_has_the_observers_rights_and_no_others() {
+    fn grants_only_observer_permissions() {
         let roles = "/apis/rbac.authorization.k8s.io/v1";
         assert_eq!(
             paths(&[]),

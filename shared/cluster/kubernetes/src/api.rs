@@ -1,6 +1,6 @@
 //! Reads and writes objects through a real API server.
 
-use super::error::{Call, Unanswered, port_error};
+use super::error::{Call, RequestError, port_error};
 use super::objects::{Kind, Mode, Objects};
 use axum::http::header::{AUTHORIZATION, HeaderValue};
 use axum::http::{Request, StatusCode};
@@ -36,9 +36,9 @@ pub(super) struct Page {
 pub(super) type Events = Pin<Box<dyn Stream<Item = Result<WatchEvent<Value>, kube::Error>> + Send>>;
 
 /// Transports requests to an API server.
-pub trait ApiWay: Send + Sync {
+pub trait ApiTransport: Send + Sync {
     /// Sends one request once and returns the JSON of a successful response. MUST finish within the deadline of a call.
-    fn send(&self, request: Request<Vec<u8>>) -> impl Future<Output = Result<Value, Unanswered>> + Send;
+    fn send(&self, request: Request<Vec<u8>>) -> impl Future<Output = Result<Value, RequestError>> + Send;
 }
 
 /// Sends requests with a client of the `kube` crate.
@@ -51,35 +51,35 @@ pub struct KubeClient {
 }
 
 impl KubeClient {
-    async fn ask<T, F: Future<Output = Result<T, Unanswered>> + Send>(
+    async fn send_authenticated<T, F: Future<Output = Result<T, RequestError>> + Send>(
         &self,
         request: Request<Vec<u8>>,
         once: impl Fn(Request<Vec<u8>>) -> F + Send,
-    ) -> Result<T, Unanswered> {
+    ) -> Result<T, RequestError> {
         let Some(file) = &self.token else { return once(request).await };
-        let shown = file.current();
-        let answer = once(showing(request.clone(), &shown)).await;
-        if !matches!(&answer, Err(Unanswered::Status { code, .. }) if *code == StatusCode::UNAUTHORIZED) {
+        let sent_token = file.current();
+        let answer = once(with_token(request.clone(), &sent_token)).await;
+        if !matches!(&answer, Err(RequestError::Status { code, .. }) if *code == StatusCode::UNAUTHORIZED) {
             return answer;
         }
         // A server checks the token first, so a request that it answered with 401 had no effect, and a write can be sent again.
-        match file.in_place_of(&shown) {
-            Some(renewed) => once(showing(request, &renewed)).await,
+        match file.in_place_of(&sent_token) {
+            Some(renewed) => once(with_token(request, &renewed)).await,
             None => answer,
         }
     }
 
-    async fn read(&self, request: Request<Vec<u8>>) -> Result<Value, Unanswered> {
-        self.client.request::<Value>(request).await.map_err(Unanswered::from)
+    async fn read(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
+        self.client.request::<Value>(request).await.map_err(RequestError::from)
     }
 
-    async fn open(&self, request: Request<Vec<u8>>) -> Result<Events, Unanswered> {
+    async fn open(&self, request: Request<Vec<u8>>) -> Result<Events, RequestError> {
         let events = self.client.request_events::<Value>(request).await?;
         Ok(Box::pin(events))
     }
 }
 
-fn showing(mut request: Request<Vec<u8>>, token: &str) -> Request<Vec<u8>> {
+fn with_token(mut request: Request<Vec<u8>>, token: &str) -> Request<Vec<u8>> {
     // The conversion cannot fail, because `TokenFile` accepts only printable ASCII.
     if let Ok(mut bearer) = HeaderValue::try_from(format!("Bearer {token}")) {
         bearer.set_sensitive(true);
@@ -88,29 +88,29 @@ fn showing(mut request: Request<Vec<u8>>, token: &str) -> Request<Vec<u8>> {
     request
 }
 
-impl ApiWay for KubeClient {
-    async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, Unanswered> {
-        tokio::time::timeout(self.timeout, self.ask(request, |request| self.read(request))).await.unwrap_or(Err(Unanswered::InTime))
+impl ApiTransport for KubeClient {
+    async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
+        tokio::time::timeout(self.timeout, self.send_authenticated(request, |request| self.read(request))).await.unwrap_or(Err(RequestError::TimedOut))
     }
 }
 
 /// The API server of one cluster. Each call has one deadline and is sent once.
 #[derive(Clone)]
 pub struct ApiObjects<W = KubeClient> {
-    way: W,
+    transport: W,
 }
 
 impl ApiObjects {
     /// Creates the client. `timeout_ms` is the deadline of one call in real time; 2000 is usual.
     #[must_use]
     pub const fn new(client: kube::Client, timeout_ms: u64) -> Self {
-        Self { way: KubeClient { client, timeout: Duration::from_millis(timeout_ms), token: None } }
+        Self { transport: KubeClient { client, timeout: Duration::from_millis(timeout_ms), token: None } }
     }
 
     /// Sends the current token of a file with each request. The client should have no credentials of its own.
     #[must_use]
-    pub fn showing(mut self, token: TokenFile) -> Self {
-        self.way.token = Some(Arc::new(token));
+    pub fn with_token(mut self, token: TokenFile) -> Self {
+        self.transport.token = Some(Arc::new(token));
         self
     }
 
@@ -121,26 +121,26 @@ impl ApiObjects {
     pub async fn last_lines(&self, log: &ContainerLog, lines: u32) -> PortResult<Vec<String>> {
         let ContainerLog { namespace, pod, container } = log;
         let at = Kind::Pod.named(namespace, pod);
-        checked(&at)?;
+        validate_ref(&at)?;
         let what = format!("log of {}", name(&at));
         let path =
-            format!("{}/{pod}/log?container={}&previous=true&tailLines={lines}", Kind::Pod.path(Some(namespace)), escaped(container));
+            format!("{}/{pod}/log?container={}&previous=true&tailLines={lines}", Kind::Pod.path(Some(namespace)), percent_encode(container));
         let request = Request::builder().uri(&path).body(Vec::new());
-        let request = request.map_err(|error| PortError::Refused { what: what.clone(), why: format!("{path} is no path: {error}") })?;
-        let read = self.way.ask(request, |request| async { Ok(self.way.client.request_text(request).await?) });
-        let text = tokio::time::timeout(self.way.timeout, read).await.unwrap_or(Err(Unanswered::InTime));
+        let request = request.map_err(|error| PortError::Refused { what: what.clone(), why: format!("{path} is not a valid path: {error}") })?;
+        let read = self.transport.send_authenticated(request, |request| async { Ok(self.transport.client.request_text(request).await?) });
+        let text = tokio::time::timeout(self.transport.timeout, read).await.unwrap_or(Err(RequestError::TimedOut));
         let text = text.map_err(|error| port_error(&what, Call::Read, error))?;
         Ok(text.lines().map(one_line).filter(|line| !line.is_empty()).collect())
     }
 
     /// Sends a request with a custom function, within the deadline of a call.
-    pub(super) async fn in_time<T, F: Future<Output = Result<T, Unanswered>> + Send>(
+    pub(super) async fn send_with_deadline<T, F: Future<Output = Result<T, RequestError>> + Send>(
         &self,
         request: Request<Vec<u8>>,
         once: impl Fn(kube::Client, Request<Vec<u8>>) -> F + Send + Sync,
-    ) -> Result<T, Unanswered> {
-        let asked = self.way.ask(request, |request| once(self.way.client.clone(), request));
-        tokio::time::timeout(self.way.timeout, asked).await.unwrap_or(Err(Unanswered::InTime))
+    ) -> Result<T, RequestError> {
+        let response = self.transport.send_authenticated(request, |request| once(self.transport.client.clone(), request));
+        tokio::time::timeout(self.transport.timeout, response).await.unwrap_or(Err(RequestError::TimedOut))
     }
 
     /// Returns whether the credentials allow watches of a kind in all namespaces.
@@ -148,19 +148,19 @@ impl ApiObjects {
         self.allowed(json!({"verb": "watch", "group": kind.group(), "resource": kind.plural()})).await
     }
 
-    /// Opens a watch that reports every change after `version`. The server ends it after `lasts`.
-    pub(super) async fn watch(&self, kind: Kind, namespace: Option<&str>, version: &str, lasts: Duration) -> Result<Events, Unanswered> {
-        let asked = format!("watch=true&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}", lasts.as_secs(), escaped(version));
-        let path = format!("{}?{asked}{}", kind.path(namespace), selected(kind));
-        let request = Request::builder().uri(&path).header("accept", format_of(kind, "PartialObjectMetadata")).body(Vec::new());
-        let request = request.map_err(|error| Unanswered::NotSent(format!("{path} is no path: {error}")))?;
-        let opened = self.way.ask(request, |request| self.way.open(request));
-        tokio::time::timeout(self.way.timeout, opened).await.unwrap_or(Err(Unanswered::InTime))
+    /// Opens a watch that reports every change after `version`. The server ends it after `duration`.
+    pub(super) async fn watch(&self, kind: Kind, namespace: Option<&str>, version: &str, duration: Duration) -> Result<Events, RequestError> {
+        let query = format!("watch=true&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}", duration.as_secs(), percent_encode(version));
+        let path = format!("{}?{query}{}", kind.path(namespace), field_selector(kind));
+        let request = Request::builder().uri(&path).header("accept", accept_header(kind, "PartialObjectMetadata")).body(Vec::new());
+        let request = request.map_err(|error| RequestError::NotSent(format!("{path} is not a valid path: {error}")))?;
+        let opened = self.transport.send_authenticated(request, |request| self.transport.open(request));
+        tokio::time::timeout(self.transport.timeout, opened).await.unwrap_or(Err(RequestError::TimedOut))
     }
 }
 
 /// Selects only warnings among events, because others do not indicate problems.
-const fn selected(kind: Kind) -> &'static str {
+const fn field_selector(kind: Kind) -> &'static str {
     match kind {
         Kind::Event => "&fieldSelector=type%3DWarning",
         _ => "",
@@ -168,16 +168,16 @@ const fn selected(kind: Kind) -> &'static str {
 }
 
 /// Returns the `Accept` header. For some kinds it accepts only the metadata, so that the server never sends their content.
-fn format_of(kind: Kind, metadata: &str) -> String {
+fn accept_header(kind: Kind, metadata: &str) -> String {
     let form = if kind.is_read_without_content() { format!(";as={metadata};g=meta.k8s.io;v=v1") } else { String::new() };
     format!("application/json{form}")
 }
 
-impl<W: ApiWay> ApiObjects<W> {
-    /// Creates the client with another transport than the `kube` crate.
+impl<W: ApiTransport> ApiObjects<W> {
+    /// Creates the client with a custom transport.
     #[must_use]
-    pub const fn by(way: W) -> Self {
-        Self { way }
+    pub const fn with_transport(transport: W) -> Self {
+        Self { transport }
     }
 
     pub(super) async fn call(
@@ -195,8 +195,8 @@ impl<W: ApiWay> ApiObjects<W> {
             .header("accept", "application/json")
             .header("content-type", content_type)
             .body(body)
-            .map_err(|e| PortError::Refused { what: what.clone(), why: format!("{path} is no path: {e}") })?;
-        self.way.send(request).await.map_err(|e| port_error(&what, call, e))
+            .map_err(|e| PortError::Refused { what: what.clone(), why: format!("{path} is not a valid path: {e}") })?;
+        self.transport.send(request).await.map_err(|e| port_error(&what, call, e))
     }
 
     async fn allowed(&self, what: Value) -> PortResult<bool> {
@@ -211,12 +211,12 @@ impl<W: ApiWay> ApiObjects<W> {
 
     /// Reads one page of a list: the first, or the one after `next`.
     pub(super) async fn page(&self, kind: Kind, namespace: Option<&str>, next: Option<&str>) -> PortResult<Page> {
-        let next = next.map_or(String::new(), |next| format!("&continue={}", escaped(next)));
-        let path = format!("{}?limit={PAGE_LIMIT}{next}{}", kind.path(namespace), selected(kind));
+        let next = next.map_or(String::new(), |next| format!("&continue={}", percent_encode(next)));
+        let path = format!("{}?limit={PAGE_LIMIT}{next}{}", kind.path(namespace), field_selector(kind));
         let what = format!("list of {}", kind.plural());
-        let request = Request::builder().uri(&path).header("accept", format_of(kind, "PartialObjectMetadataList")).body(Vec::new());
-        let request = request.map_err(|error| PortError::Refused { what: what.clone(), why: format!("{path} is no path: {error}") })?;
-        let mut page = self.way.send(request).await.map_err(|error| port_error(&what, Call::Read, error))?;
+        let request = Request::builder().uri(&path).header("accept", accept_header(kind, "PartialObjectMetadataList")).body(Vec::new());
+        let request = request.map_err(|error| PortError::Refused { what: what.clone(), why: format!("{path} is not a valid path: {error}") })?;
+        let mut page = self.transport.send(request).await.map_err(|error| port_error(&what, Call::Read, error))?;
         let text = |pointer: &str| page.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty()).map(ToOwned::to_owned);
         let (version, next) = (text("/metadata/resourceVersion").unwrap_or_default(), text("/metadata/continue"));
         let items = match page.get_mut("items").map(Value::take) {
@@ -241,27 +241,27 @@ fn name(at: &ObjectRef) -> String {
 }
 
 /// Checks that the name is valid in Kubernetes, because it becomes part of a path.
-fn checked(at: &ObjectRef) -> PortResult<Kind> {
+fn validate_ref(at: &ObjectRef) -> PortResult<Kind> {
     let refused = |why: &str| PortError::Refused { what: name(at), why: why.to_owned() };
     let plain = |text: &str| {
         !text.is_empty()
             && text.len() <= 253
             && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.')
     };
-    let kind = Kind::of(&at.kind).ok_or_else(|| refused("picket handles no objects of this kind"))?;
+    let kind = Kind::of(&at.kind).ok_or_else(|| refused("unsupported object kind"))?;
     let placed = if kind.is_namespaced() { plain(&at.namespace) } else { at.namespace.is_empty() };
     if !placed || !plain(&at.name) {
-        return Err(refused("not a name of Kubernetes (small letters, digits, `-` and `.`)"));
+        return Err(refused("not a valid Kubernetes name (lowercase letters, digits, `-` and `.`)"));
     }
     Ok(kind)
 }
 
 /// Returns the path of the object's collection.
 fn collection(at: &ObjectRef) -> PortResult<String> {
-    Ok(checked(at)?.path(Some(at.namespace.as_str()).filter(|namespace| !namespace.is_empty())))
+    Ok(validate_ref(at)?.path(Some(at.namespace.as_str()).filter(|namespace| !namespace.is_empty())))
 }
 
-impl<W: ApiWay> Objects for ApiObjects<W> {
+impl<W: ApiTransport> Objects for ApiObjects<W> {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
         // Without `resourceVersion` the API server reads from its store by quorum, not from its cache.
         let path = format!("{}/{}", collection(at)?, at.name);
@@ -307,14 +307,14 @@ impl<W: ApiWay> Objects for ApiObjects<W> {
     }
 
     async fn may(&self, verb: &str, at: &ObjectRef) -> PortResult<bool> {
-        let kind = checked(at)?;
+        let kind = validate_ref(at)?;
         let (namespace, name) = (&at.namespace, &at.name);
         self.allowed(json!({"namespace": namespace, "verb": verb, "group": kind.group(), "resource": kind.plural(), "name": name})).await
     }
 }
 
 /// Percent-encodes a query value.
-pub(super) fn escaped(text: &str) -> String {
+pub(super) fn percent_encode(text: &str) -> String {
     text.bytes()
         .map(|b| if b.is_ascii_alphanumeric() || b"-._~".contains(&b) { char::from(b).to_string() } else { format!("%{b:02X}") })
         .collect()
@@ -325,19 +325,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_cannot_leave_their_path() {
-        assert!(checked(&Kind::Secret.named("shop", "tls")).is_ok());
+    fn rejects_names_that_escape_the_path() {
+        assert!(validate_ref(&Kind::Secret.named("shop", "tls")).is_ok());
         for bad in ["", "a/b", "..%2f", "A", "a?x=1"] {
-            assert!(checked(&Kind::Secret.named("shop", bad)).is_err(), "{bad}");
+            assert!(validate_ref(&Kind::Secret.named("shop", bad)).is_err(), "{bad}");
         }
         assert_eq!(collection(&Kind::namespace("shop")).unwrap(), "/api/v1/namespaces");
-        assert!(checked(&Kind::Namespace.named("shop", "shop")).is_err() && checked(&Kind::Secret.named("", "tls")).is_err());
-        assert!(checked(&ObjectRef { kind: "Node".into(), namespace: "a".into(), name: "b".into() }).is_err());
-        assert_eq!(escaped("a=b&c"), "a%3Db%26c");
+        assert!(validate_ref(&Kind::Namespace.named("shop", "shop")).is_err() && validate_ref(&Kind::Secret.named("", "tls")).is_err());
+        assert!(validate_ref(&ObjectRef { kind: "Node".into(), namespace: "a".into(), name: "b".into() }).is_err());
+        assert_eq!(percent_encode("a=b&c"), "a%3Db%26c");
     }
 
     #[tokio::test]
-    async fn a_write_that_is_not_answered_is_a_timeout_and_is_sent_once() {
+    async fn unanswered_write_times_out_without_retry() {
         use std::sync::Arc;
         use std::sync::atomic::{AtomicU32, Ordering};
         let sent = Arc::new(AtomicU32::new(0));
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_there_is_unavailable() {
+    async fn refused_connection_is_unavailable() {
         let access = super::super::ClusterAccess { url: "http://127.0.0.1:1".into(), token: "t".into(), ca_pem: None };
         let objects = ApiObjects::new(super::super::client(&access).unwrap(), 2000);
         let answer = objects.patch(&Kind::Deployment.named("shop", "cart"), &json!({}), Mode::Commit).await;

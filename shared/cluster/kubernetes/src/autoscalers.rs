@@ -14,19 +14,19 @@ pub(super) fn controller_of(autoscaler: &Value) -> Option<String> {
 }
 
 /// Returns the `VerticalPodAutoscaler` that sets the requests and limits of this container.
-pub(super) fn of_resources<'a>(autoscalers: &'a [Value], deployment: &str, container: &str) -> Option<&'a str> {
+pub(super) fn find_vertical<'a>(autoscalers: &'a [Value], deployment: &str, container: &str) -> Option<&'a str> {
     let sets = |autoscaler: &&Value| {
         text(autoscaler, "/spec/targetRef/kind") == Some(Kind::Deployment.as_str())
             && text(autoscaler, "/spec/targetRef/name") == Some(deployment)
             && text(autoscaler, "/spec/updatePolicy/updateMode") != Some("Off")
-            && !is_left_out(autoscaler, container)
+            && !is_excluded(autoscaler, container)
     };
     text(autoscalers.iter().find(sets)?, "/metadata/name")
 }
 
 /// Returns whether the autoscaler ignores the container. The policy for all containers (`*`) applies if the container has no policy of its
 /// own.
-fn is_left_out(autoscaler: &Value, container: &str) -> bool {
+fn is_excluded(autoscaler: &Value, container: &str) -> bool {
     let policies = autoscaler.pointer("/spec/resourcePolicy/containerPolicies").and_then(Value::as_array);
     let of = |name: &str| policies?.iter().find(|policy| policy["containerName"] == name);
     of(container).or_else(|| of("*")).is_some_and(|policy| policy["mode"] == "Off")
@@ -40,12 +40,12 @@ pub(super) fn rewritten(deployment: &Value, newest_set: Option<&str>, pods: &[Va
     pods.iter().filter(|pod| is_newest(pod, deployment, newest_set)).find_map(|pod| {
         let made = footprint::running(pod.get("spec")?).find(|c| c["name"] == container)?;
         ["limits", "requests"].into_iter().find_map(|part| {
-            let said = planned.get("resources")?.get(part)?.as_object()?;
-            said.iter().find_map(|(resource, said)| {
+            let declared = planned.get("resources")?.get(part)?.as_object()?;
+            declared.iter().find_map(|(resource, declared)| {
                 let given = made.get("resources")?.get(part)?.get(resource)?;
-                let differs = picket_core::quantity::of(given)? != picket_core::quantity::of(said)?;
+                let differs = picket_core::quantity::of(given)? != picket_core::quantity::of(declared)?;
                 let word = if part == "limits" { "limit" } else { "request" };
-                differs.then(|| format!("its pods have a {resource} {word} of {} where it says {}", plain(given), plain(said)))
+                differs.then(|| format!("its pods have a {resource} {word} of {}, but its template specifies {}", format_quantity(given), format_quantity(declared)))
             })
         })
     })
@@ -67,7 +67,7 @@ fn is_newest(pod: &Value, deployment: &Value, newest_set: Option<&str>) -> bool 
     })
 }
 
-fn plain(amount: &Value) -> String {
+fn format_quantity(amount: &Value) -> String {
     amount.as_str().map_or_else(|| amount.to_string(), ToOwned::to_owned)
 }
 
@@ -77,7 +77,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn an_autoscaler_that_only_recommends_sets_nothing() {
+    fn ignores_autoscaler_that_only_recommends() {
         let autoscaler = |spec: Value| {
             let mut autoscaler = json!({"metadata": {"name": "sizes"}, "spec": spec});
             autoscaler["spec"]["targetRef"] = json!({"kind": "Deployment", "name": "cart"});
@@ -92,24 +92,24 @@ mod tests {
             (policy("*"), false),
             (policy("proxy"), true),
         ] {
-            assert_eq!(of_resources(&autoscaler(spec.clone()), "cart", "cart").is_some(), sets, "{spec}");
+            assert_eq!(find_vertical(&autoscaler(spec.clone()), "cart", "cart").is_some(), sets, "{spec}");
         }
-        assert_eq!(of_resources(&autoscaler(json!({})), "pay", "cart"), None);
+        assert_eq!(find_vertical(&autoscaler(json!({})), "pay", "cart"), None);
     }
 
     #[test]
-    fn a_limit_that_is_rewritten_on_its_way_to_the_pods_is_seen() {
+    fn detects_rewritten_pod_limits() {
         let of = |memory: &str| json!({"containers": [{"name": "cart", "resources": {"limits": { "memory": memory }}}]});
         let deployment = json!({"spec": {"selector": {"matchLabels": {"app": "cart"}}, "template": {"spec": of("256Mi")}}});
         let pod =
             |set: &str, memory: &str| json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "name": set}]}, "spec": of(memory)});
-        let told = |pods: &[Value]| rewritten(&deployment, Some("cart-2"), pods, "cart");
-        assert_eq!(told(&[pod("cart-2", "262144Ki")]), None, "the same amount");
-        assert_eq!(told(&[pod("cart-1", "16Mi")]), None, "of an older template");
-        assert_eq!(told(&[pod("cart-2", "16Mi")]).unwrap(), "its pods have a memory limit of 16Mi where it says 256Mi");
+        let difference = |pods: &[Value]| rewritten(&deployment, Some("cart-2"), pods, "cart");
+        assert_eq!(difference(&[pod("cart-2", "262144Ki")]), None, "the same amount");
+        assert_eq!(difference(&[pod("cart-1", "16Mi")]), None, "of an older template");
+        assert_eq!(difference(&[pod("cart-2", "16Mi")]).unwrap(), "its pods have a memory limit of 16Mi, but its template specifies 256Mi");
         let by_labels = json!({"metadata": {"labels": {"app": "cart"}}, "spec": of("16Mi")});
-        assert!(told(std::slice::from_ref(&by_labels)).is_some());
+        assert!(difference(std::slice::from_ref(&by_labels)).is_some());
         let other = json!({"metadata": {"labels": {"app": "pay"}}, "spec": of("16Mi")});
-        assert_eq!(told(&[other]), None);
+        assert_eq!(difference(&[other]), None);
     }
 }

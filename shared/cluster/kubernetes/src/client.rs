@@ -12,7 +12,7 @@ use tower::ServiceExt as _;
 pub struct ClusterAccess {
     /// `https://HOST:PORT` (or `http://` for a simulated cluster on this machine).
     pub url: String,
-    /// Bearer token of a service account; empty if each request has its own token ([`super::ApiObjects::showing`]).
+    /// Bearer token of a service account; empty if each request has its own token ([`super::ApiObjects::with_token`]).
     pub token: String,
     /// The cluster's CA in PEM; `None` trusts the system's roots.
     pub ca_pem: Option<String>,
@@ -28,34 +28,25 @@ impl std::fmt::Debug for ClusterAccess {
 /// The reason why a client cannot be built.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The address is invalid.
-    #[error("`{url}` is no address of an API server ({why}); expected https://HOST:PORT")]
+    #[error("`{url}` is not a valid API server address ({why}); expected https://HOST:PORT")]
     Url {
-        /// The address from the settings.
         url: String,
-        /// The error message of the parser.
         why: String,
     },
-    /// The CA certificate is invalid.
     #[error("the CA certificate of {url} cannot be read ({why}); expected PEM")]
     Ca {
-        /// The address of the server.
         url: String,
-        /// The error message of the parser.
         why: String,
     },
     /// The kubeconfig is unreadable or incomplete.
     #[error("the kubeconfig cannot be used: {why}")]
     Kubeconfig {
-        /// The error message of the library.
         why: String,
     },
     /// The TLS settings or the headers are invalid.
-    #[error("no client for {url}: {why}")]
+    #[error("cannot create a client for {url}: {why}")]
     Build {
-        /// The address of the server.
         url: String,
-        /// The error message of the library.
         why: String,
     },
 }
@@ -80,7 +71,7 @@ pub fn client(access: &ClusterAccess) -> Result<kube::Client, ClientError> {
             .collect::<Result<_, _>>()
             .map_err(|e| ca(e.to_string()))?;
         if certificates.is_empty() {
-            return Err(ca("it holds no certificate".to_owned()));
+            return Err(ca("it contains no certificate".to_owned()));
         }
         config.root_cert = Some(certificates);
     }
@@ -119,7 +110,7 @@ impl Kubeconfig {
         let Some(file) = &self.file else { return first };
         let text = picket_token_file::read_text(file).unwrap_or_default();
         let space = text.lines().position(|line| line.contains('\u{a0}')).filter(|_| first.contains("line "));
-        let space = space.map(|line| format!("; line {} has a no-break space, which YAML takes for a letter", line + 1));
+        let space = space.map(|line| format!("; line {} has a no-break space, which YAML does not treat as whitespace", line + 1));
         format!("{}: {first}{}", file.display(), space.unwrap_or_default())
     }
 
@@ -134,7 +125,7 @@ impl Kubeconfig {
         }
         let names = || contexts.contexts.iter().map(|context| context.name.clone()).collect::<Vec<_>>().join(", ");
         let wanted = self.context.clone().or_else(|| contexts.current_context.clone().filter(|name| !name.is_empty()));
-        let wanted = wanted.ok_or_else(|| ClientError::Kubeconfig { why: format!("no context is current; give one of: {}", names()) })?;
+        let wanted = wanted.ok_or_else(|| ClientError::Kubeconfig { why: format!("no current context is set; choose one of: {}", names()) })?;
         match contexts.contexts.iter().any(|context| context.name == wanted) {
             true => Ok(wanted),
             false => Err(ClientError::Kubeconfig { why: format!("there is no context `{wanted}`; there are: {}", names()) }),
@@ -192,7 +183,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn bad_addresses_and_certificates_are_named() {
+    async fn rejects_invalid_address_and_certificate() {
         let access = ClusterAccess { url: "http://127.0.0.1:1".into(), token: "t".into(), ca_pem: None };
         let bad =
             |url: &str, ca: Option<&str>| client(&ClusterAccess { url: url.into(), ca_pem: ca.map(Into::into), ..access.clone() }).err();
@@ -203,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_context_that_is_not_there_is_named_with_those_that_are() {
+    fn unknown_context_error_lists_available_contexts() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("config");
         let contexts =
@@ -227,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_kubeconfig_is_named_with_the_line_and_without_its_credentials() {
+    fn kubeconfig_error_names_line_and_omits_credentials() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("config");
         for (text, why) in [

@@ -16,14 +16,14 @@ use picket_executor_conformance::{NOW, Sink, claimed};
 use serde_json::{Value, json};
 
 /// A cluster that the tests can also access without the executor.
-pub(super) trait World {
+pub(super) trait TestCluster {
     /// The object store under test.
     type Objects: Objects;
 
     /// Returns the object store with Picket's write credentials.
     fn objects(&self) -> Self::Objects;
     /// Creates or replaces an object without regard to the fence.
-    fn put_as_somebody_else(&self, object: Value);
+    fn put_external(&self, object: Value);
     /// Returns the current object.
     fn read(&self, at: &ObjectRef) -> Option<Value>;
     /// Returns the number of changes of the object's spec so far.
@@ -31,12 +31,12 @@ pub(super) trait World {
 }
 
 /// One action on the suite's service, in a separate cluster.
-struct Place<W> {
+struct ActionFixture<W> {
     world: W,
     remediation: Remediation,
 }
 
-impl<W: World<Objects: Send + Sync> + Send + Sync> Sink for Place<W> {
+impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> Sink for ActionFixture<W> {
     type Executor = Executor<W::Objects>;
 
     fn executor(&self) -> Self::Executor {
@@ -61,41 +61,41 @@ impl<W: World<Objects: Send + Sync> + Send + Sync> Sink for Place<W> {
         let resources = &mut theirs["spec"]["template"]["spec"]["containers"][1]["resources"];
         resources["limits"]["memory"] = json!("2Gi");
         resources["requests"] = json!({"cpu": "750m", "memory": "2Gi"});
-        self.world.put_as_somebody_else(theirs);
+        self.world.put_external(theirs);
     }
 }
 
 /// Runs the common suite for all executors and the tests for this one, each in a separate cluster.
-pub(super) async fn all<W: World<Objects: Send + Sync> + Send + Sync, F: Future<Output = W> + Send>(make: impl Fn() -> F) {
+pub(super) async fn all<W: TestCluster<Objects: Send + Sync> + Send + Sync, F: Future<Output = W> + Send>(make: impl Fn() -> F) {
     for remediation in catalogue() {
         // Actions on other objects than the Deployment have only the cases below.
         if super::plan::target(work(remediation.clone()).action()) == deployment_ref() {
             picket_executor_conformance::all(|| {
                 let (world, remediation) = (make(), remediation.clone());
-                async move { Place { world: seeded(world.await), remediation } }
+                async move { ActionFixture { world: seeded(world.await), remediation } }
             })
             .await;
         }
         applies_once_with_its_stamp(&ready_for(make().await, &remediation), &remediation).await;
         is_proven_after_a_lost_answer(&ready_for(make().await, &remediation), &remediation).await;
         is_proven_absent_when_never_sent(&ready_for(make().await, &remediation), &remediation).await;
-        is_taken_back_or_refused(&ready_for(make().await, &remediation), &remediation).await;
+        is_undone_or_refused(&ready_for(make().await, &remediation), &remediation).await;
     }
     a_stale_version_conflicts(&make).await;
     an_undo_is_refused_after_a_foreign_change(&seeded(make().await)).await;
-    only_status_changed_is_absence_and_a_spec_changed_is_neither(&seeded(make().await)).await;
+    proves_absence_unless_spec_changed(&seeded(make().await)).await;
     a_lower_token_is_refused_by_the_sink(&seeded(make().await)).await;
-    what_cannot_be_done_is_refused_before_the_claim(&seeded(make().await)).await;
-    conditions::what_does_not_hold_at_the_moment_of_the_act_is_refused(&make).await;
-    conditions::pods_that_would_be_turned_away_are_not_asked_for(&make).await;
-    conditions::what_something_else_sets_is_left_to_it(&make).await;
+    refuses_impossible_actions_before_claim(&seeded(make().await)).await;
+    conditions::refuses_failed_preconditions(&make).await;
+    conditions::respects_limit_ranges_and_quotas(&make).await;
+    conditions::refuses_externally_managed_fields(&make).await;
     a_second_quarantine_uses_the_same_policy(&seeded(make().await)).await;
-    what_was_scaled_to_zero_comes_back(&seeded(make().await)).await;
+    restores_replicas_after_scale_to_zero(&seeded(make().await)).await;
     for remediation in catalogue() {
-        a_fence_on_the_target_turns_every_earlier_write_away(&ready_for(make().await, &remediation), &remediation).await;
-        a_fence_on_all_turns_lower_tokens_away_and_lets_higher_ones_through(&ready_for(make().await, &remediation), &remediation).await;
+        target_fence_rejects_earlier_writes(&ready_for(make().await, &remediation), &remediation).await;
+        namespace_fence_rejects_only_lower_tokens(&ready_for(make().await, &remediation), &remediation).await;
     }
-    a_fence_on_what_is_gone_is_no_error(&seeded(make().await)).await;
+    fencing_missing_target_succeeds(&seeded(make().await)).await;
 }
 
 fn catalogue() -> Vec<Remediation> {
@@ -122,10 +122,10 @@ fn autoscaler(name: &str, workload: &str) -> Value {
 }
 
 /// Adds the suite's objects, and those that only this action needs.
-fn ready_for<W: World>(world: W, remediation: &Remediation) -> W {
+fn ready_for<W: TestCluster>(world: W, remediation: &Remediation) -> W {
     let world = seeded(world);
     if let Remediation::SetReplicaBounds { autoscaler: name, .. } = remediation {
-        world.put_as_somebody_else(autoscaler(name, "cart"));
+        world.put_external(autoscaler(name, "cart"));
     }
     world
 }
@@ -146,9 +146,9 @@ fn template(version: &str) -> Value {
     })
 }
 
-fn seeded<W: World>(world: W) -> W {
-    world.put_as_somebody_else(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}));
-    world.put_as_somebody_else(json!({
+fn seeded<W: TestCluster>(world: W) -> W {
+    world.put_external(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}));
+    world.put_external(json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": {"name": "cart", "namespace": "shop", "labels": {"app": "cart"}, "annotations": {"deployment.kubernetes.io/revision": "2"}},
         "spec": {"replicas": 3, "selector": {"matchLabels": {"app": "cart"}}, "template": template("v2")},
@@ -158,18 +158,18 @@ fn seeded<W: World>(world: W) -> W {
     for (revision, version) in [("1", "v1"), ("2", "v2")] {
         let mut template = template(version);
         template["metadata"]["labels"]["pod-template-hash"] = json!(version);
-        world.put_as_somebody_else(json!({
+        world.put_external(json!({
             "apiVersion": "apps/v1", "kind": "ReplicaSet",
             "metadata": {"name": format!("cart-{version}"), "namespace": "shop", "annotations": {"deployment.kubernetes.io/revision": revision},
                 "ownerReferences": [{"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart", "uid": uid, "controller": true}]},
             "spec": {"selector": {"matchLabels": {"app": "cart"}}, "template": template},
         }));
     }
-    world.put_as_somebody_else(json!({
+    world.put_external(json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data-cart", "namespace": "shop"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}, "status": {"phase": "Bound"},
     }));
-    world.put_as_somebody_else(json!({
+    world.put_external(json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "cart-tls", "namespace": "shop",
             "annotations": {"cert-manager.io/certificate-name": "cart"}},
         "type": "kubernetes.io/tls", "data": {"tls.crt": "Yw==", "tls.key": "aw=="},
@@ -182,11 +182,11 @@ fn work(remediation: Remediation) -> Work {
 }
 
 fn undo(remediation: Remediation, receipt: Receipt) -> Work {
-    let Work::Do { action } = work(remediation) else { unreachable!("made so above") };
+    let Work::Do { action } = work(remediation) else { unreachable!("`work` returns `Work::Do`") };
     Work::Undo { action, receipt }
 }
 
-fn executor<W: World>(world: &W) -> Executor<W::Objects> {
+fn executor<W: TestCluster>(world: &W) -> Executor<W::Objects> {
     Executor::new(world.objects())
 }
 
@@ -194,11 +194,11 @@ fn annotation(object: &Value, key: &str) -> Option<String> {
     stamp::read(object, key).map(ToOwned::to_owned)
 }
 
-fn holds(object: &Value, fields: &std::collections::BTreeMap<String, Value>) -> bool {
+fn has_fields(object: &Value, fields: &std::collections::BTreeMap<String, Value>) -> bool {
     fields.iter().all(|(pointer, value)| object.pointer(pointer).unwrap_or(&Value::Null) == value)
 }
 
-async fn applies_once_with_its_stamp<W: World>(world: &W, remediation: &Remediation) {
+async fn applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let untouched = world.read(&super::plan::target(work.action()));
     let before = executor.prepare(&work).await.unwrap();
@@ -214,10 +214,10 @@ async fn applies_once_with_its_stamp<W: World>(world: &W, remediation: &Remediat
     }
     assert_eq!(receipt.resource_version_after, made["metadata"]["resourceVersion"].as_str().unwrap());
     assert_eq!(receipt.resource_version_before, before.resource_version);
-    assert!(receipt.after.len() > 1 && holds(&made, &receipt.after), "{remediation:?}: {receipt:?}");
+    assert!(receipt.after.len() > 1 && has_fields(&made, &receipt.after), "{remediation:?}: {receipt:?}");
     assert_ne!(receipt.before, receipt.after);
     if let Some(untouched) = untouched {
-        assert!(holds(&untouched, &receipt.before), "{remediation:?}: {receipt:?}");
+        assert!(has_fields(&untouched, &receipt.before), "{remediation:?}: {receipt:?}");
     }
     if remediation.kind() == RemediationKind::RenewCertificate {
         assert_eq!(made["data"]["tls.key"], "aw==", "a secret keeps what was not read");
@@ -230,17 +230,17 @@ async fn applies_once_with_its_stamp<W: World>(world: &W, remediation: &Remediat
     assert_eq!(world.read(&before.object).unwrap(), made, "a second copy changes nothing");
 }
 
-async fn is_proven_after_a_lost_answer<W: World>(world: &W, remediation: &Remediation) {
+async fn is_proven_after_a_lost_answer<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let answer = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await.unwrap();
     let made = world.read(&before.object).unwrap();
     let proof = executor.prove(&"act-1".into(), FencingToken(7), &work, &before, NOW).await.unwrap();
-    assert_eq!(proof, Proof::Effect(answer), "{remediation:?}: as good as the lost answer");
+    assert_eq!(proof, Proof::Effect(answer), "{remediation:?}: the proof must equal the lost receipt");
     assert_eq!(world.read(&before.object).unwrap(), made, "proving an effect writes nothing");
 }
 
-async fn is_proven_absent_when_never_sent<W: World>(world: &W, remediation: &Remediation) {
+async fn is_proven_absent_when_never_sent<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let entry = "act-1".into();
@@ -248,7 +248,7 @@ async fn is_proven_absent_when_never_sent<W: World>(world: &W, remediation: &Rem
     assert_eq!(prove().await.unwrap(), Proof::Absence, "{remediation:?}");
     let fenced = world.read(&before.object).unwrap();
     assert_eq!(annotation(&fenced, FENCING_TOKEN).as_deref(), Some("8"));
-    assert_eq!(annotation(&fenced, ACTION_ID), None, "the fence is no stamp");
+    assert_eq!(annotation(&fenced, ACTION_ID), None, "a fence must not set an action id");
     match &reading(&before)["target"] {
         Value::Null => assert_eq!(fenced["spec"], lifted_spec()),
         target => assert_eq!(fenced["spec"], target["spec"]),
@@ -268,7 +268,7 @@ fn reading(before: &Before) -> &Value {
     &before.content
 }
 
-async fn is_taken_back_or_refused<W: World>(world: &W, remediation: &Remediation) {
+async fn is_undone_or_refused<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let receipt = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await.unwrap();
@@ -281,9 +281,9 @@ async fn is_taken_back_or_refused<W: World>(world: &W, remediation: &Remediation
     let second = prepared.unwrap();
     let undone = executor.execute(&claimed("act-2", &undo, 8), &second, NOW).await.unwrap();
     let made = world.read(&second.object).unwrap();
-    assert_eq!(annotation(&made, ACTION_ID).as_deref(), Some("act-2"), "an undo bears its own stamp");
+    assert_eq!(annotation(&made, ACTION_ID).as_deref(), Some("act-2"), "an undo has its own stamp");
     match &reading(&before)["target"] {
-        Value::Null => assert_eq!(made["spec"], lifted_spec(), "what was created is made to do nothing"),
+        Value::Null => assert_eq!(made["spec"], lifted_spec(), "an undo disables the created policy"),
         target => assert_eq!(made["spec"], target["spec"], "{remediation:?}"),
     }
     let proof = executor.prove(&"act-2".into(), FencingToken(8), &undo, &second, NOW).await.unwrap();
@@ -292,8 +292,8 @@ async fn is_taken_back_or_refused<W: World>(world: &W, remediation: &Remediation
     assert!(matches!(twice, Err(PortError::Refused { .. })), "the parent's stamp is gone: {twice:?}");
 }
 
-/// Tests that the write overwrites nothing that somebody changes between the claim and the write.
-async fn a_stale_version_conflicts<W: World, F: Future<Output = W>>(make: &impl Fn() -> F) {
+/// Tests that the write does not overwrite a change that another client makes after the claim.
+async fn a_stale_version_conflicts<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
     for (field, value) in [
         ("/spec/replicas", json!(4)),
         ("/metadata/labels/picket.dev~1managed", json!("false")),
@@ -303,7 +303,7 @@ async fn a_stale_version_conflicts<W: World, F: Future<Output = W>>(make: &impl 
         let (executor, work) = (executor(&world), work(Remediation::Scale { replicas: 5, from: 3 }));
         let before = executor.prepare(&work).await.unwrap();
         let theirs = with(&world.read(&before.object).unwrap(), &Fields::from([(field.to_owned(), value)])).unwrap();
-        world.put_as_somebody_else(theirs);
+        world.put_external(theirs);
         let stands = world.read(&before.object);
         let answer = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await;
         assert!(matches!(answer, Err(PortError::Conflict { .. })), "{field}: {answer:?}");
@@ -311,7 +311,7 @@ async fn a_stale_version_conflicts<W: World, F: Future<Output = W>>(make: &impl 
     }
 }
 
-async fn an_undo_is_refused_after_a_foreign_change<W: World>(world: &W) {
+async fn an_undo_is_refused_after_a_foreign_change<W: TestCluster>(world: &W) {
     let remediation = Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 1 << 30 };
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
@@ -319,14 +319,14 @@ async fn an_undo_is_refused_after_a_foreign_change<W: World>(world: &W) {
     let undo = undo(remediation, receipt);
     let mut theirs = world.read(&before.object).unwrap();
     theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] = json!("2Gi");
-    world.put_as_somebody_else(theirs.clone());
+    world.put_external(theirs.clone());
     let answer = executor.prepare(&undo).await;
-    assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("somebody else")), "{answer:?}");
+    assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("another client")), "{answer:?}");
     // The undo keeps the other client's change of another field.
     theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] = json!("1Gi");
     theirs["spec"]["replicas"] = json!(4);
     theirs["metadata"].as_object_mut().unwrap().remove("resourceVersion");
-    world.put_as_somebody_else(theirs.clone());
+    world.put_external(theirs.clone());
     let second = executor.prepare(&undo).await.unwrap();
     executor.execute(&claimed("act-2", &undo, 8), &second, NOW).await.unwrap();
     let made = world.read(&second.object).unwrap();
@@ -334,12 +334,12 @@ async fn an_undo_is_refused_after_a_foreign_change<W: World>(world: &W) {
     assert_eq!(made["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"], "512Mi");
 }
 
-async fn only_status_changed_is_absence_and_a_spec_changed_is_neither<W: World>(world: &W) {
+async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(Remediation::RolloutRestart));
     let before = executor.prepare(&work).await.unwrap();
     let mut theirs = world.read(&before.object).unwrap();
     theirs["status"]["readyReplicas"] = json!(2);
-    world.put_as_somebody_else(theirs.clone());
+    world.put_external(theirs.clone());
     let answer = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await;
     assert!(matches!(answer, Err(PortError::Conflict { .. })), "{answer:?}");
     let proof = executor.prove(&"act-1".into(), FencingToken(7), &work, &before, NOW).await.unwrap();
@@ -348,14 +348,14 @@ async fn only_status_changed_is_absence_and_a_spec_changed_is_neither<W: World>(
     let before = executor.prepare(&work).await.unwrap();
     theirs["spec"]["replicas"] = json!(4);
     theirs["metadata"].as_object_mut().unwrap().remove("resourceVersion");
-    world.put_as_somebody_else(theirs);
+    world.put_external(theirs);
     let proof = executor.prove(&"act-2".into(), FencingToken(8), &work, &before, NOW).await.unwrap();
     assert!(matches!(proof, Proof::Neither(_)), "{proof:?}: their change may have come after ours");
     let late = executor.execute(&claimed("act-2", &work, 8), &before, NOW).await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}: but nothing more can land");
 }
 
-async fn a_lower_token_is_refused_by_the_sink<W: World>(world: &W) {
+async fn a_lower_token_is_refused_by_the_sink<W: TestCluster>(world: &W) {
     let (executor, first) = (executor(world), work(Remediation::Scale { replicas: 5, from: 3 }));
     let before = executor.prepare(&first).await.unwrap();
     executor.execute(&claimed("act-1", &first, 7), &before, NOW).await.unwrap();
@@ -378,7 +378,7 @@ async fn a_lower_token_is_refused_by_the_sink<W: World>(world: &W) {
     assert_eq!(world.read(&before.object), stands);
 }
 
-async fn what_cannot_be_done_is_refused_before_the_claim<W: World>(world: &W) {
+async fn refuses_impossible_actions_before_claim<W: TestCluster>(world: &W) {
     let executor = executor(world);
     for remediation in [
         Remediation::Scale { replicas: 3, from: 2 },
@@ -395,14 +395,14 @@ async fn what_cannot_be_done_is_refused_before_the_claim<W: World>(world: &W) {
     assert!(matches!(answer, Err(PortError::NotFound { .. })), "{answer:?}");
     let mut theirs = world.read(&deployment_ref()).unwrap();
     theirs["metadata"]["labels"]["picket.dev/managed"] = json!("false");
-    world.put_as_somebody_else(theirs);
+    world.put_external(theirs);
     for remediation in [Remediation::RolloutRestart, Remediation::Quarantine] {
         let answer = executor.prepare(&work(remediation.clone())).await;
         assert!(matches!(answer, Err(PortError::Refused { .. })), "{remediation:?}: {answer:?}");
     }
 }
 
-async fn what_was_scaled_to_zero_comes_back<W: World>(world: &W) {
+async fn restores_replicas_after_scale_to_zero<W: TestCluster>(world: &W) {
     let executor = executor(world);
     for (entry, token, replicas, from, noted) in [("act-1", 7, 0, 3, Some("3")), ("act-2", 8, 3, 0, None)] {
         let work = work(Remediation::Scale { replicas, from });
@@ -414,7 +414,7 @@ async fn what_was_scaled_to_zero_comes_back<W: World>(world: &W) {
     }
 }
 
-async fn a_second_quarantine_uses_the_same_policy<W: World>(world: &W) {
+async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(Remediation::Quarantine));
     let before = executor.prepare(&work).await.unwrap();
     let receipt = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await.unwrap();
@@ -429,7 +429,7 @@ async fn a_second_quarantine_uses_the_same_policy<W: World>(world: &W) {
 }
 
 /// Tests a fence for a claim whose actuator does not respond and whose journal is not available.
-async fn a_fence_on_the_target_turns_every_earlier_write_away<W: World>(world: &W, remediation: &Remediation) {
+async fn target_fence_rejects_earlier_writes<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let untouched = world.read(&before.object);
@@ -439,16 +439,16 @@ async fn a_fence_on_the_target_turns_every_earlier_write_away<W: World>(world: &
     assert_eq!(fenced["spec"], untouched.map_or_else(lifted_spec, |object| object["spec"].clone()), "the fence and nothing else");
     executor.fence(&work, FencingToken(8)).await.unwrap();
     executor.fence(&work, FencingToken(9)).await.unwrap();
-    assert_eq!(world.read(&before.object).unwrap(), fenced, "{remediation:?}: what stands is not raised again");
+    assert_eq!(world.read(&before.object).unwrap(), fenced, "{remediation:?}: an existing fence is not written again");
     let late = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{remediation:?}: {late:?}");
     let proof = executor.prove(&"act-1".into(), FencingToken(7), &work, &before, NOW).await.unwrap();
-    assert_eq!(proof, Proof::Absence, "{remediation:?}: its own journal still tells absence from effect");
+    assert_eq!(proof, Proof::Absence, "{remediation:?}: absence can still be proven from the journal");
     let before = executor.prepare(&work).await.unwrap();
     executor.execute(&claimed("act-2", &work, 10), &before, NOW).await.unwrap();
 }
 
-async fn a_fence_on_all_turns_lower_tokens_away_and_lets_higher_ones_through<W: World>(world: &W, remediation: &Remediation) {
+async fn namespace_fence_rejects_only_lower_tokens<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     for _ in 0..2 {
@@ -466,7 +466,7 @@ async fn a_fence_on_all_turns_lower_tokens_away_and_lets_higher_ones_through<W: 
     executor.execute(&claimed("act-2", &work, 10), &before, NOW).await.unwrap();
 }
 
-async fn a_fence_on_what_is_gone_is_no_error<W: World>(world: &W) {
+async fn fencing_missing_target_succeeds<W: TestCluster>(world: &W) {
     let gone = Work::Do { action: Action { service: ServiceId::new("east", "shop", "gone"), remediation: Remediation::RolloutRestart } };
     executor(world).fence(&gone, FencingToken(9)).await.unwrap();
     assert_eq!(world.read(&Kind::Deployment.named("shop", "gone")), None);

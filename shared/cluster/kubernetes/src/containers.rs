@@ -6,10 +6,10 @@ use picket_core::quantity;
 use serde_json::Value;
 
 /// The annotation with the container that `kubectl logs` and `kubectl exec` use by default.
-const DEFAULT: &str = "kubectl.kubernetes.io/default-container";
+const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
 /// Names of sidecar containers that other systems add to a workload.
-const HELPERS: [&str; 17] = [
+const KNOWN_SIDECARS: [&str; 17] = [
     "cloud-sql-proxy",
     "cloudsql-proxy",
     "consul-dataplane",
@@ -35,9 +35,9 @@ pub(super) fn main(deployment: &Value) -> Option<&Value> {
     let template = deployment.pointer("/spec/template")?;
     let all = || list(&template["spec"], "containers");
     let named = |name: &Value| all().find(|container| container["name"].is_string() && container["name"] == *name);
-    let said = template.pointer("/metadata/annotations").and_then(|annotations| named(annotations.get(DEFAULT)?));
-    said.or_else(|| named(&deployment["metadata"]["name"])).or_else(|| {
-        let is_helper = |container: &&Value| container["name"].as_str().is_some_and(|name| HELPERS.contains(&name));
+    let declared = template.pointer("/metadata/annotations").and_then(|annotations| named(annotations.get(DEFAULT_CONTAINER)?));
+    declared.or_else(|| named(&deployment["metadata"]["name"])).or_else(|| {
+        let is_helper = |container: &&Value| container["name"].as_str().is_some_and(|name| KNOWN_SIDECARS.contains(&name));
         only(all()).or_else(|| only(all().filter(|container| !is_helper(container))))
     })
 }
@@ -47,7 +47,7 @@ fn only<'a>(mut containers: impl Iterator<Item = &'a Value>) -> Option<&'a Value
 }
 
 /// Returns all containers of a workload that has more than one, and an empty list otherwise.
-pub(super) fn several(deployment: &Value) -> Vec<ContainerReading> {
+pub(super) fn readings_if_multiple(deployment: &Value) -> Vec<ContainerReading> {
     let spec = deployment.pointer("/spec/template/spec").unwrap_or(&Value::Null);
     let main = list(spec, "containers").map(|container| (container, ContainerRole::Main));
     let before = list(spec, "initContainers")
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn the_main_container_is_never_just_the_first() {
+    fn main_container_does_not_default_to_first() {
         for (containers, expected) in [
             (&["proxy", "cart"][..], Some("cart")),
             (&["istio-proxy", "app"], Some("app")),
@@ -83,18 +83,18 @@ mod tests {
             let deployment = deployment(containers);
             assert_eq!(main(&deployment).and_then(|container| container["name"].as_str()), expected, "{containers:?}");
         }
-        let mut said = deployment(&["cart", "worker"]);
-        said["spec"]["template"]["metadata"]["annotations"][DEFAULT] = json!("worker");
-        assert_eq!(main(&said).unwrap()["name"], "worker");
+        let mut declared = deployment(&["cart", "worker"]);
+        declared["spec"]["template"]["metadata"]["annotations"][DEFAULT_CONTAINER] = json!("worker");
+        assert_eq!(main(&declared).unwrap()["name"], "worker");
     }
 
     #[test]
-    fn sidecars_and_init_containers_are_told_apart() {
+    fn distinguishes_sidecars_from_init_containers() {
         let mut cart = deployment(&["cart"]);
-        assert_eq!(several(&cart), []);
+        assert_eq!(readings_if_multiple(&cart), []);
         cart["spec"]["template"]["spec"]["initContainers"] =
             json!([{"name": "migrate"}, {"name": "mesh", "restartPolicy": "Always", "resources": {"limits": {"memory": "64Mi"}}}]);
-        let roles: Vec<_> = several(&cart).into_iter().map(|one| (one.name, one.role, one.memory_limit_bytes)).collect();
+        let roles: Vec<_> = readings_if_multiple(&cart).into_iter().map(|one| (one.name, one.role, one.memory_limit_bytes)).collect();
         assert_eq!(
             roles,
             [

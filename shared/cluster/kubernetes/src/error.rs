@@ -13,10 +13,10 @@ pub(super) enum Call {
 
 /// The reason why a request did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unanswered {
+pub enum RequestError {
     /// No response arrived within the deadline.
-    #[error("no answer in time")]
-    InTime,
+    #[error("the request timed out")]
+    TimedOut,
     /// There was no connection, so the request had no effect.
     #[error("no connection ({0})")]
     NotSent(String),
@@ -24,16 +24,15 @@ pub enum Unanswered {
     #[error("{0}")]
     Unknown(String),
     /// The server returned an error.
-    #[error("the API server answers {code}: {message}")]
+    #[error("the API server returned {code}: {message}")]
     Status {
         /// The HTTP status code.
         code: u16,
-        /// The error message of the server.
         message: String,
     },
 }
 
-impl From<kube::Error> for Unanswered {
+impl From<kube::Error> for RequestError {
     fn from(error: kube::Error) -> Self {
         match error {
             kube::Error::Api(status) => Self::Status { code: status.code, message: status.message },
@@ -44,12 +43,12 @@ impl From<kube::Error> for Unanswered {
 }
 
 /// Converts an error for the caller. `what` describes the call.
-pub(super) fn port_error(what: &str, call: Call, error: Unanswered) -> PortError {
+pub(super) fn port_error(what: &str, call: Call, error: RequestError) -> PortError {
     let timeout = || PortError::Timeout { what: what.to_owned() };
     match (error, call) {
-        (Unanswered::Status { code, message }, call) => by_status(what, call, code, &message),
-        (Unanswered::NotSent(why), _) | (Unanswered::Unknown(why), Call::Read) => PortError::Unavailable { what: what.to_owned(), why },
-        (Unanswered::Unknown(_), Call::Write) | (Unanswered::InTime, _) => timeout(),
+        (RequestError::Status { code, message }, call) => by_status(what, call, code, &message),
+        (RequestError::NotSent(why), _) | (RequestError::Unknown(why), Call::Read) => PortError::Unavailable { what: what.to_owned(), why },
+        (RequestError::Unknown(_), Call::Write) | (RequestError::TimedOut, _) => timeout(),
     }
 }
 
@@ -82,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_end_of_a_write_is_a_timeout_and_never_unavailable() {
+    fn unknown_write_result_is_a_timeout() {
         for code in [500, 503, 504] {
             assert!(matches!(by_status("x", Call::Write, code, ""), PortError::Timeout { .. }), "{code}");
             assert!(matches!(by_status("x", Call::Read, code, ""), PortError::Unavailable { .. }), "{code}");

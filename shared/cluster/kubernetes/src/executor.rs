@@ -1,9 +1,9 @@
 //! Executes actions: prepare, one write, proof (docs/protocol.md: Write, Proof, Undo).
 
 use super::objects::{Kind, Mode, Objects};
-use super::patch::{Fields, merge_patch, standing, with};
+use super::patch::{Fields, merge_patch, values_at, with};
 use super::plan::{self, Reading};
-use super::{fences, generation, ownership, preconditions, revisions, stamp, told};
+use super::{fences, generation, ownership, preconditions, revisions, stamp, history};
 use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
@@ -25,20 +25,20 @@ const READS_MAX: usize = 5;
 pub struct Executor<O> {
     objects: O,
     /// Namespaces that the credentials may read; empty for all.
-    places: Vec<String>,
+    allowed_namespaces: Vec<String>,
 }
 
 impl<O: Objects> Executor<O> {
     /// Creates an executor. `objects` must have write credentials.
     #[must_use]
     pub const fn new(objects: O) -> Self {
-        Self { objects, places: Vec::new() }
+        Self { objects, allowed_namespaces: Vec::new() }
     }
 
     /// Limits the executor to the namespaces that the credentials may read; an empty list means all.
     #[must_use]
-    pub fn within(self, places: Vec<String>) -> Self {
-        Self { places, ..self }
+    pub fn within(self, allowed_namespaces: Vec<String>) -> Self {
+        Self { allowed_namespaces, ..self }
     }
 
     #[cfg(test)]
@@ -46,7 +46,6 @@ impl<O: Objects> Executor<O> {
         self.objects
     }
 
-    /// Returns the object store.
     pub(super) const fn objects(&self) -> &O {
         &self.objects
     }
@@ -55,36 +54,36 @@ impl<O: Objects> Executor<O> {
     async fn target(&self, work: &Work, at: &ObjectRef) -> PortResult<Option<Value>> {
         let creates = matches!(work, Work::Do { action } if matches!(action.remediation, Remediation::Quarantine));
         match self.objects.get(at).await {
-            Ok(object) => Ok(Some(plan::tidied(at, object))),
+            Ok(object) => Ok(Some(plan::strip_unneeded(at, object))),
             Err(PortError::NotFound { .. }) if creates => Ok(None),
             Err(error) => Err(error),
         }
     }
 
     /// Reads the other objects that the action depends on.
-    async fn material(&self, action: &Action, reading: &mut Reading) -> PortResult<()> {
+    async fn read_related(&self, action: &Action, reading: &mut Reading) -> PortResult<()> {
         let service = &action.service;
         match &action.remediation {
             Remediation::Rollback { to_revision } => {
                 let sets = self.objects.list(Kind::ReplicaSet, Some(&service.namespace)).await?;
                 let deployment = reading.target.as_ref().unwrap_or(&Value::Null);
                 reading.template = revisions::template(deployment, &sets, *to_revision);
-                let standing = deployment.pointer("/spec/template").unwrap_or(&Value::Null);
-                if revisions::was_left(&sets, deployment, *to_revision) {
-                    return Err(refused(&plan::target(action), &format!("revision {to_revision} was itself rolled back from")));
+                let existing = deployment.pointer("/spec/template").unwrap_or(&Value::Null);
+                if revisions::was_rolled_back(&sets, deployment, *to_revision) {
+                    return Err(refused(&plan::target(action), &format!("revision {to_revision} was replaced by an earlier rollback")));
                 }
-                if reading.template.as_ref().is_some_and(|template| revisions::runs_the_same(template, standing)) {
-                    return Err(refused(&plan::target(action), &format!("revision {to_revision} runs what runs now")));
+                if reading.template.as_ref().is_some_and(|template| revisions::is_equivalent(template, existing)) {
+                    return Err(refused(&plan::target(action), &format!("revision {to_revision} has the same pod template as the current revision")));
                 }
             }
             Remediation::Quarantine => {
                 let at = Kind::Deployment.named(&service.namespace, &service.name);
                 let deployment = self.objects.get(&at).await?;
-                if let Some(why) = plan::hands_off(&deployment) {
+                if let Some(why) = plan::unmanaged_reason(&deployment) {
                     return Err(refused(&at, why));
                 }
                 if reading.target.as_ref().is_some_and(|policy| stamp::token(policy).is_none()) {
-                    return Err(refused(&plan::target(action), "a policy of this name exists and is not picket's"));
+                    return Err(refused(&plan::target(action), "a policy of this name exists and was not created by Picket"));
                 }
                 reading.pod_labels = deployment.pointer("/spec/selector/matchLabels").cloned();
             }
@@ -117,18 +116,18 @@ impl<O: Objects> Executor<O> {
         let action = work.action();
         let at = plan::target(action);
         let mut reading = Reading { target: self.target(work, &at).await?, ..Reading::default() };
-        if let Some(why) = reading.target.as_ref().and_then(plan::hands_off) {
+        if let Some(why) = reading.target.as_ref().and_then(plan::unmanaged_reason) {
             return Err(refused(&at, why));
         }
         if matches!(work, Work::Do { .. }) {
-            self.material(action, &mut reading).await?;
+            self.read_related(action, &mut reading).await?;
         }
-        let told = |why: String| refused(&at, &why);
-        let fields = plan::fields(work, &reading, &EntryId::from("dry-run"), Timestamp(0)).map_err(told)?;
+        let refuse = |why: String| refused(&at, &why);
+        let fields = plan::fields(work, &reading, &EntryId::from("dry-run"), Timestamp(0)).map_err(refuse)?;
         if let (Work::Do { .. }, Some(target)) = (work, &reading.target) {
-            let planned = with(target, &fields).map_err(told)?;
-            if let Some(why) = preconditions::broken(&self.objects, action, target, &planned).await? {
-                return Err(told(why));
+            let planned = with(target, &fields).map_err(refuse)?;
+            if let Some(why) = preconditions::violation(&self.objects, action, target, &planned).await? {
+                return Err(refuse(why));
             }
         }
         let verb = if reading.target.is_some() { "patch" } else { "create" };
@@ -137,15 +136,15 @@ impl<O: Objects> Executor<O> {
         }
         let token = reading.target.as_ref().and_then(stamp::token);
         let mut tried = fields.clone();
-        let lowest = token.unwrap_or_default().max(fences::of_namespace(&self.objects, &at.namespace).await?);
+        let lowest = token.unwrap_or_default().max(fences::namespace_fence(&self.objects, &at.namespace).await?);
         // The dry run includes all annotations of the real write, because the object may have no room for them.
         tried.extend(stamp::fields(&at, reading.target.as_ref(), work, &EntryId::from(LONG_ENTRY), lowest));
-        tried.extend(generation::longest_note(&at));
-        let shown = self.write(&at, &reading, &tried, Mode::DryRun).await?;
+        tried.extend(generation::placeholder_annotation(&at));
+        let dry_run = self.write(&at, &reading, &tried, Mode::DryRun).await?;
         // Compare the values as the server formats them, so that an equal quantity in another notation is no change.
-        let after = standing(&shown, fields.keys());
-        if reading.target.as_ref().is_some_and(|target| standing(target, fields.keys()) == after) {
-            return Err(refused(&at, "it is so already"));
+        let after = values_at(&dry_run, fields.keys());
+        if reading.target.as_ref().is_some_and(|target| values_at(target, fields.keys()) == after) {
+            return Err(refused(&at, "already in the desired state"));
         }
         reading.expected = after.into_iter().filter(|(pointer, _)| !plan::is_volatile(pointer)).collect();
         let content = serde_json::to_value(&reading).map_err(|e| refused(&at, &e.to_string()))?;
@@ -169,38 +168,36 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         let (work, at) = (claimed.work(), &before.object);
         let reading = reading_of(work, before)?;
         // The API server would refuse this write too (I3). This check saves the request.
-        if before.token.is_some_and(|standing| standing > claimed.token()) {
+        if before.token.is_some_and(|existing| existing > claimed.token()) {
             return Err(refused(at, "it has accepted a higher fencing token"));
         }
         let mut fields = plan::fields(work, &reading, claimed.entry(), now).map_err(|why| refused(at, &why))?;
         let planned: Vec<String> = fields.keys().cloned().collect();
         fields.extend(stamp::fields(at, reading.target.as_ref(), work, claimed.entry(), claimed.token()));
-        let made = self.write(at, &reading, &fields, Mode::Commit).await?;
-        let after = standing(&made, &planned);
-        let made = ownership::give_up(&self.objects, at, made).await;
-        told::event(&self.objects, work, claimed.entry(), claimed.token(), &made, now).await;
-        Ok(receipt(before, &reading, claimed.entry(), after, version(Some(&made)), now))
+        let written = self.write(at, &reading, &fields, Mode::Commit).await?;
+        let after = values_at(&written, &planned);
+        let written = ownership::release(&self.objects, at, written).await;
+        history::event(&self.objects, work, claimed.entry(), claimed.token(), &written, now).await;
+        Ok(receipt(before, &reading, claimed.entry(), after, version(Some(&written)), now))
     }
 
     async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
         let at = &before.object;
         let reading = reading_of(work, before)?;
         let created = before.resource_version.is_empty();
-        let floor = fences::of_namespace(&self.objects, &at.namespace).await?;
+        let floor = fences::namespace_fence(&self.objects, &at.namespace).await?;
         let mut read = reading.target.clone();
-        for attempt in 0..fences::TRIES {
+        for attempt in 0..fences::ATTEMPTS_MAX {
             let current = match self.objects.get(at).await {
                 Ok(current) => Some(current),
                 Err(PortError::NotFound { .. }) => None,
                 Err(error) => return Err(error),
             };
             if let Some(current) = &current {
-                if stamp::is_of(current, entry) {
+                if stamp::is_stamped_by(current, entry) {
                     return effect(entry, work, before, &reading, current, now);
                 }
-                // The first attempt fences the version that was read before the claim. If the object has a newer version, the write can no
-                // longer land. An object without a change of substance shows that it has not landed before, and the fence goes on the
-                // current version.
+                // The first attempt fences the version that was read before the claim. If the object has a newer version, the write can no longer land. If only its status or fence has changed, the write has not landed earlier either, and the executor fences the current version.
                 if attempt > 0 {
                     if created
                         && stamp::token(current) >= Some(stamp::above(token, None))
@@ -209,12 +206,12 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                         return Ok(Proof::Absence); // An earlier proof has taken the name.
                     }
                     if !reading.target.as_ref().is_some_and(|target| plan::unchanged_since(at, target, current)) {
-                        return Ok(Proof::Neither(format!("{} {}/{} was changed by somebody else since", at.kind, at.namespace, at.name)));
+                        return Ok(Proof::Neither(format!("{} {}/{} has since been changed by another client", at.kind, at.namespace, at.name)));
                     }
                     read = Some(current.clone());
                 }
             } else if !created {
-                return Ok(Proof::Neither(format!("{} {}/{} does not exist any more", at.kind, at.namespace, at.name)));
+                return Ok(Proof::Neither(format!("{} {}/{} no longer exists", at.kind, at.namespace, at.name)));
             }
             let fence = stamp::above(token, read.as_ref().and_then(stamp::token)).max(floor);
             match fences::raise(&self.objects, at, read.as_ref(), fence).await {
@@ -223,15 +220,15 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                 Err(error) => return Err(error),
             }
         }
-        Err(fences::restless(at))
+        Err(fences::contended(at))
     }
 
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
-        fences::of_target(&self.objects, work.action(), token).await
+        fences::fence_target(&self.objects, work.action(), token).await
     }
 
     async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
-        fences::of_namespaces(&self.objects, &self.places, token).await
+        fences::fence_namespaces(&self.objects, &self.allowed_namespaces, token).await
     }
 }
 
@@ -239,7 +236,7 @@ fn effect(entry: &EntryId, work: &Work, before: &Before, reading: &Reading, curr
     let fields = plan::fields(work, reading, entry, now).map_err(|why| refused(&before.object, &why))?;
     // The receipt contains the values of the dry run, not the current ones. Another client may have changed them since, and an undo must
     // detect that.
-    let mut after = standing(current, fields.keys());
+    let mut after = values_at(current, fields.keys());
     after.extend(reading.expected.clone());
     Ok(Proof::Effect(receipt(before, reading, entry, after, version(Some(current)), now)))
 }
@@ -248,7 +245,7 @@ fn receipt(before: &Before, reading: &Reading, entry: &EntryId, mut after: Field
     after.insert(stamp::annotation(stamp::ACTION_ID), json!(entry.as_str()));
     Receipt {
         object: before.object.clone(),
-        before: standing(reading.target.as_ref().unwrap_or(&Value::Null), after.keys()),
+        before: values_at(reading.target.as_ref().unwrap_or(&Value::Null), after.keys()),
         after,
         resource_version_before: before.resource_version.clone(),
         resource_version_after: version_after,
@@ -258,10 +255,10 @@ fn receipt(before: &Before, reading: &Reading, entry: &EntryId, mut after: Field
 
 fn reading_of(work: &Work, before: &Before) -> PortResult<Reading> {
     if before.object != plan::target(work.action()) {
-        return Err(refused(&before.object, "this is not the object of the work"));
+        return Err(refused(&before.object, "this object is not the action's target"));
     }
     serde_json::from_value(before.content.clone()).map_err(|e| PortError::Damaged {
-        what: format!("what was read of {}/{}", before.object.namespace, before.object.name),
+        what: format!("the saved state of {}/{}", before.object.namespace, before.object.name),
         why: e.to_string(),
     })
 }
@@ -289,14 +286,14 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     /// Records the patches that are not dry runs.
-    struct Heard {
+    struct RecordingObjects {
         objects: InMemoryObjects,
         patches: Mutex<Vec<Value>>,
         /// The number of dry runs before which a controller updates the object's status.
         busy: AtomicUsize,
     }
 
-    impl Objects for &Heard {
+    impl Objects for &RecordingObjects {
         async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
             self.objects.get(at).await
         }
@@ -324,11 +321,11 @@ mod tests {
         }
     }
 
-    fn heard(busy: usize) -> Heard {
-        let heard = Heard { objects: InMemoryObjects::default(), patches: Mutex::default(), busy: busy.into() };
-        heard.objects.put(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"},
+    fn recording(busy: usize) -> RecordingObjects {
+        let recording = RecordingObjects { objects: InMemoryObjects::default(), patches: Mutex::default(), busy: busy.into() };
+        recording.objects.put(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"},
             "spec": {"replicas": 3}}));
-        heard
+        recording
     }
 
     fn scale() -> Work {
@@ -337,22 +334,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_controller_that_writes_the_status_meanwhile_is_no_reason_to_give_up() {
+    async fn prepare_retries_after_status_update() {
         for (busy, is_ready) in [(READS_MAX - 1, true), (READS_MAX, false)] {
-            let heard = heard(busy);
-            let answer = Executor::new(&heard).prepare(&scale()).await;
+            let recording = recording(busy);
+            let answer = Executor::new(&recording).prepare(&scale()).await;
             assert_eq!(answer.is_ok(), is_ready, "{busy}: {answer:?}");
         }
     }
 
     #[tokio::test]
-    async fn a_write_names_its_token_even_where_a_fence_has_raised_the_target_to_it() {
-        let (heard, work) = (heard(0), scale());
-        let executor = Executor::new(&heard);
+    async fn patch_includes_token_equal_to_fence() {
+        let (recording, work) = (recording(0), scale());
+        let executor = Executor::new(&recording);
         executor.fence(&work, FencingToken(8)).await.unwrap();
         let before = executor.prepare(&work).await.unwrap();
         executor.execute(&claimed("act-1", &work, 8), &before, NOW).await.unwrap();
-        let patches = heard.patches.lock().unwrap();
+        let patches = recording.patches.lock().unwrap();
         assert_eq!(patches.last().unwrap()["metadata"]["annotations"][stamp::FENCING_TOKEN], "8");
     }
 }

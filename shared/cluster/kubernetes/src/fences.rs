@@ -16,50 +16,50 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The maximum number of attempts to fence an object that changes at the same time.
-pub(super) const TRIES: usize = 5;
+pub(super) const ATTEMPTS_MAX: usize = 5;
 /// A name for access reviews of permissions that cover a whole namespace.
 const ANY: &str = "any";
 
 /// Raises the fence on the version that was read, and changes nothing else.
-pub(super) async fn raise<O: Objects>(objects: &O, at: &ObjectRef, standing: Option<&Value>, fence: FencingToken) -> PortResult<()> {
+pub(super) async fn raise<O: Objects>(objects: &O, at: &ObjectRef, existing: Option<&Value>, fence: FencingToken) -> PortResult<()> {
     let mut annotations = json!({ stamp::FENCING_TOKEN: fence.to_string() });
-    let Some(standing) = standing else {
+    let Some(existing) = existing else {
         // The target does not exist. A policy without effect takes its name, so that a delayed create fails.
         let mut inert = blank(at);
         inert["metadata"]["annotations"] = annotations;
         inert["spec"] = quarantine::lifted_spec();
         return objects.create(at, &inert, Mode::Commit).await.map(drop);
     };
-    if let Some(note) = generation::note(at, standing) {
+    if let Some(note) = generation::next_annotation(at, existing) {
         annotations[generation::FENCED_GENERATIONS] = json!(note);
     }
-    let patch = json!({"metadata": {"resourceVersion": version(Some(standing)), "annotations": annotations}});
+    let patch = json!({"metadata": {"resourceVersion": version(Some(existing)), "annotations": annotations}});
     objects.patch(at, &patch, Mode::Commit).await.map(drop)
 }
 
 /// Returns the fence of a namespace: the lowest token that a write in it may have.
-pub(super) async fn of_namespace<O: Objects>(objects: &O, namespace: &str) -> PortResult<FencingToken> {
-    Ok(found(objects, &Kind::namespace(namespace)).await?.as_ref().and_then(stamp::token).unwrap_or_default())
+pub(super) async fn namespace_fence<O: Objects>(objects: &O, namespace: &str) -> PortResult<FencingToken> {
+    Ok(get_optional(objects, &Kind::namespace(namespace)).await?.as_ref().and_then(stamp::token).unwrap_or_default())
 }
 
 /// Raises the fence of an action's target to `token` or above, whatever the current version of the target is.
-pub(super) async fn of_target<O: Objects>(objects: &O, action: &Action, token: FencingToken) -> PortResult<()> {
+pub(super) async fn fence_target<O: Objects>(objects: &O, action: &Action, token: FencingToken) -> PortResult<()> {
     let at = plan::target(action);
-    let fence = token.max(of_namespace(objects, &at.namespace).await?);
-    stand(objects, &at, fence, matches!(action.remediation, Remediation::Quarantine)).await
+    let fence = token.max(namespace_fence(objects, &at.namespace).await?);
+    raise_until_confirmed(objects, &at, fence, matches!(action.remediation, Remediation::Quarantine)).await
 }
 
-/// Raises the fence of every namespace with a Deployment that Picket may change, and checks that the server enforces it. `places` contains
+/// Raises the fence of every namespace with a Deployment that Picket may change, and checks that the server enforces it. `allowed_namespaces` contains
 /// the namespaces that the credentials may read; empty for all.
-pub(super) async fn of_namespaces<O: Objects>(objects: &O, places: &[String], token: FencingToken) -> PortResult<()> {
+pub(super) async fn fence_namespaces<O: Objects>(objects: &O, allowed_namespaces: &[String], token: FencingToken) -> PortResult<()> {
     let mut deployments = Vec::new();
-    if places.is_empty() {
+    if allowed_namespaces.is_empty() {
         deployments = objects.list(Kind::Deployment, None).await?;
     }
-    for place in places {
+    for place in allowed_namespaces {
         deployments.extend(objects.list(Kind::Deployment, Some(place)).await?);
     }
-    let touched = deployments.iter().filter(|deployment| plan::hands_off(deployment).is_none());
+    let touched = deployments.iter().filter(|deployment| plan::unmanaged_reason(deployment).is_none());
     let mut namespaces: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
     for deployment in touched {
         if let Some(namespace) = deployment.pointer("/metadata/namespace").and_then(Value::as_str) {
@@ -68,7 +68,7 @@ pub(super) async fn of_namespaces<O: Objects>(objects: &O, places: &[String], to
     }
     let (mut raised, mut missing) = (Vec::new(), None);
     for (name, deployments) in &namespaces {
-        match stand(objects, &Kind::namespace(name), token, false).await {
+        match raise_until_confirmed(objects, &Kind::namespace(name), token, false).await {
             Ok(()) => raised.push((*name, deployments)),
             // Without write permissions in a namespace, no write can be in progress there, and no fence is needed.
             Err(PortError::Refused { .. }) if !may_write_in(objects, name, deployments).await? => {}
@@ -79,7 +79,7 @@ pub(super) async fn of_namespaces<O: Objects>(objects: &O, places: &[String], to
         }
     }
     for (name, deployments) in raised {
-        goes_by(objects, name, deployments, token).await?;
+        verify_enforced(objects, name, deployments, token).await?;
     }
     missing.map_or(Ok(()), Err)
 }
@@ -102,13 +102,13 @@ async fn may_write_in<O: Objects>(objects: &O, namespace: &str, deployments: &[&
 
 /// Checks with a dry run that the server refuses a token below the fence. The server reads the fence from a cache and may accept lower
 /// tokens for a moment.
-async fn goes_by<O: Objects>(objects: &O, namespace: &str, deployments: &[&Value], token: FencingToken) -> PortResult<()> {
+async fn verify_enforced<O: Objects>(objects: &O, namespace: &str, deployments: &[&Value], token: FencingToken) -> PortResult<()> {
     let lower = FencingToken(token.0.saturating_sub(1));
     // A Deployment with a higher token of its own would refuse the dry run for that reason. If all Deployments have one, each is already
     // fenced.
     let Some(name) = deployments
         .iter()
-        .filter(|deployment| stamp::token(deployment).is_none_or(|standing| standing <= lower))
+        .filter(|deployment| stamp::token(deployment).is_none_or(|existing| existing <= lower))
         .find_map(|deployment| deployment.pointer("/metadata/name")?.as_str())
     else {
         return Ok(());
@@ -119,7 +119,7 @@ async fn goes_by<O: Objects>(objects: &O, namespace: &str, deployments: &[&Value
     }
     if is_refused(objects, &at, Value::Null).await? {
         let what = format!("the fence of namespace {namespace}");
-        return Err(PortError::Unavailable { what, why: format!("the API server still lets token {lower} through") });
+        return Err(PortError::Unavailable { what, why: format!("the API server still accepts token {lower}") });
     }
     // The server accepts a write without a token, so it enforces no tokens. Only the claim and the actuator's own check remain.
     tracing::warn!(namespace, "the API server enforces no fencing tokens: is deploy/kubernetes/admission.yaml installed?");
@@ -137,10 +137,10 @@ pub(super) async fn is_refused<O: Objects>(objects: &O, at: &ObjectRef, token: V
 }
 
 /// Repeats the write until a read shows the fence. A target that does not exist needs no fence unless the action `creates` it.
-async fn stand<O: Objects>(objects: &O, at: &ObjectRef, fence: FencingToken, creates: bool) -> PortResult<()> {
-    for _ in 0..TRIES {
-        let current = found(objects, at).await?;
-        if current.is_none() && !creates || current.as_ref().and_then(stamp::token).is_some_and(|standing| standing >= fence) {
+async fn raise_until_confirmed<O: Objects>(objects: &O, at: &ObjectRef, fence: FencingToken, creates: bool) -> PortResult<()> {
+    for _ in 0..ATTEMPTS_MAX {
+        let current = get_optional(objects, at).await?;
+        if current.is_none() && !creates || current.as_ref().and_then(stamp::token).is_some_and(|existing| existing >= fence) {
             return Ok(());
         }
         match raise(objects, at, current.as_ref(), fence).await {
@@ -149,10 +149,10 @@ async fn stand<O: Objects>(objects: &O, at: &ObjectRef, fence: FencingToken, cre
             Err(error) => return Err(error),
         }
     }
-    Err(restless(at))
+    Err(contended(at))
 }
 
-async fn found<O: Objects>(objects: &O, at: &ObjectRef) -> PortResult<Option<Value>> {
+async fn get_optional<O: Objects>(objects: &O, at: &ObjectRef) -> PortResult<Option<Value>> {
     match objects.get(at).await {
         Ok(object) => Ok(Some(object)),
         Err(PortError::NotFound { .. }) => Ok(None),
@@ -161,8 +161,8 @@ async fn found<O: Objects>(objects: &O, at: &ObjectRef) -> PortResult<Option<Val
 }
 
 /// Returns the error for an object that changes too often to be fenced now.
-pub(super) fn restless(at: &ObjectRef) -> PortError {
-    PortError::Unavailable { what: format!("fence of {} {}/{}", at.kind, at.namespace, at.name), why: "it changes all the time".to_owned() }
+pub(super) fn contended(at: &ObjectRef) -> PortError {
+    PortError::Unavailable { what: format!("fence of {} {}/{}", at.kind, at.namespace, at.name), why: format!("object kept changing; gave up after {ATTEMPTS_MAX} attempts") }
 }
 
 #[cfg(test)]
@@ -206,8 +206,8 @@ mod tests {
             if !self.allows(at) || self.closed.is_some_and(|closed| *at == Kind::namespace(closed)) {
                 return Err(PortError::Refused { what: at.kind.clone(), why: "is forbidden".into() });
             }
-            let bears_token = !patch["metadata"]["annotations"][stamp::FENCING_TOKEN].is_null();
-            let late = mode == Mode::DryRun && bears_token && self.late.load(Ordering::Relaxed) > 0;
+            let has_token = !patch["metadata"]["annotations"][stamp::FENCING_TOKEN].is_null();
+            let late = mode == Mode::DryRun && has_token && self.late.load(Ordering::Relaxed) > 0;
             if late {
                 self.late.fetch_sub(1, Ordering::Relaxed);
             }
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_fence_stands_once_the_server_goes_by_it() {
+    async fn confirms_fence_only_once_enforced() {
         let server = server(2, true, None);
         for _ in 0..2 {
             let answer = server.fence_all(FencingToken(9)).await;
@@ -242,12 +242,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_without_policies_holds_up_no_stop() {
+    async fn missing_policies_do_not_block_stop() {
         server(0, false, None).fence_all(FencingToken(9)).await.unwrap();
     }
 
     #[tokio::test]
-    async fn a_namespace_that_refuses_its_fence_keeps_none_from_the_others() {
+    async fn fences_other_namespaces_when_one_refuses() {
         let executor = Executor::new(Server { closed: Some("closed"), ..server(0, true, None).into_objects() });
         let objects = &executor.objects().objects;
         objects.put(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "closed"}}));
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_actuator_that_is_bound_to_a_namespace_confirms_a_stop() {
+    async fn namespaced_actuator_confirms_stop() {
         let bound = || Executor::new(Server { bound_to: Some("shop"), ..server(0, true, None).into_objects() });
         assert!(matches!(bound().fence_all(FencingToken(9)).await, Err(PortError::Refused { .. })), "it may not list all");
         let executor = bound().within(vec!["shop".into()]);
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_nothing_may_be_written_no_fence_is_missed() {
+    async fn needs_no_fence_without_write_permission() {
         let rights = |kind, name| server(0, true, Some((kind, name)));
         rights(Kind::Pod, None).fence_all(FencingToken(9)).await.unwrap();
         rights(Kind::Deployment, Some("pay")).fence_all(FencingToken(9)).await.unwrap();

@@ -2,7 +2,7 @@
 
 use super::ApiObjects;
 use super::api::Page;
-use super::error::Unanswered;
+use super::error::RequestError;
 use futures::StreamExt as _;
 use kube::core::WatchEvent;
 use picket_core::ports::PortError;
@@ -16,15 +16,15 @@ use tokio::time::Instant;
 
 /// The requested length of a watch. A quiet cluster may send nothing for hours, not even bookmarks, so the end of the watch proves that the
 /// server is alive. The next watch continues from there.
-const LASTS: Duration = Duration::from_secs(60);
+const WATCH_DURATION: Duration = Duration::from_secs(60);
 /// The maximum length of the first watch after a failure.
-const CHECKED_WITHIN: Duration = Duration::from_secs(10);
+const PROBE_WATCH_DURATION: Duration = Duration::from_secs(10);
 /// The maximum delay of the end of a watch.
-const LATE: Duration = Duration::from_secs(3);
+const WATCH_END_GRACE: Duration = Duration::from_secs(3);
 /// The time between two lists if watches are not allowed.
-const LIST_EVERY: Duration = Duration::from_secs(30);
+const LIST_INTERVAL: Duration = Duration::from_secs(30);
 /// The time between two attempts if the credentials do not allow a kind. An administrator may grant the permission meanwhile.
-const ASK_AGAIN: Duration = Duration::from_secs(120);
+const ACCESS_RETRY_INTERVAL: Duration = Duration::from_secs(120);
 /// The pause after the first failure. It doubles with each further failure, up to `RETRY_LONGEST`.
 const RETRY_FIRST: Duration = Duration::from_millis(500);
 const RETRY_LONGEST: Duration = Duration::from_secs(30);
@@ -35,32 +35,32 @@ pub struct Follower {
     objects: ApiObjects,
     namespaces: Vec<String>,
     /// The requested length of a watch.
-    lasts: Duration,
+    watch_duration: Duration,
     /// A watch counts as dead after this time without an event.
-    silent: Duration,
+    idle_timeout: Duration,
 }
 
 /// The reason why a watch ended.
-enum Ended {
+enum WatchEnd {
     /// The server no longer keeps the changes since that version, so the kind must be listed again.
     Expired,
     /// The credentials do not allow watches.
     NotAllowed,
     /// The receiver of the updates is gone.
-    Unwanted,
+    ReceiverClosed,
 }
 
 impl Follower {
     /// Creates a follower for these namespaces, or for all if the list is empty.
     #[must_use]
     pub const fn new(objects: ApiObjects, namespaces: Vec<String>) -> Self {
-        Self { objects, namespaces, lasts: LASTS, silent: LASTS.saturating_add(LATE) }
+        Self { objects, namespaces, watch_duration: WATCH_DURATION, idle_timeout: WATCH_DURATION.saturating_add(WATCH_END_GRACE) }
     }
 
     /// Sets the length of the watches. A dead watch is detected soon after this time.
     #[must_use]
-    pub fn with_watches_of(mut self, length: Duration) -> Self {
-        (self.lasts, self.silent) = (length, length.saturating_add(LATE));
+    pub fn with_watch_duration(mut self, length: Duration) -> Self {
+        (self.watch_duration, self.idle_timeout) = (length, length.saturating_add(WATCH_END_GRACE));
         self
     }
 
@@ -69,14 +69,14 @@ impl Follower {
     pub fn start(&self, kinds: &[Kind], updates: &mpsc::Sender<Update>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         for kind in kinds {
-            for namespace in self.places(*kind) {
-                let one = One {
+            for namespace in self.allowed_namespaces(*kind) {
+                let one = KindWatcher {
                     objects: self.objects.clone(),
                     kind: *kind,
                     namespace,
                     updates: updates.clone(),
-                    lasts: self.lasts,
-                    silent: self.silent,
+                    watch_duration: self.watch_duration,
+                    idle_timeout: self.idle_timeout,
                 };
                 tasks.spawn(one.run());
             }
@@ -84,80 +84,80 @@ impl Follower {
         tasks
     }
 
-    fn places(&self, kind: Kind) -> Vec<Option<String>> {
+    fn allowed_namespaces(&self, kind: Kind) -> Vec<Option<String>> {
         if self.namespaces.is_empty() || !kind.is_namespaced() { vec![None] } else { self.namespaces.iter().cloned().map(Some).collect() }
     }
 }
 
 /// Follows one kind in one namespace, or in all.
-struct One {
+struct KindWatcher {
     objects: ApiObjects,
     kind: Kind,
     namespace: Option<String>,
     updates: mpsc::Sender<Update>,
-    lasts: Duration,
-    silent: Duration,
+    watch_duration: Duration,
+    idle_timeout: Duration,
 }
 
-impl One {
+impl KindWatcher {
     async fn run(self) {
         let mut failures = 0;
         // An error means that the receiver of the updates is gone.
-        while let Ok(pause) = self.round(&mut failures).await {
+        while let Ok(pause) = self.list_and_watch(&mut failures).await {
             tokio::time::sleep(pause).await;
         }
     }
 
     /// Lists the kind and then watches it until the list must be repeated. Returns the pause before that.
-    async fn round(&self, failures: &mut u32) -> Result<Duration, Ended> {
+    async fn list_and_watch(&self, failures: &mut u32) -> Result<Duration, WatchEnd> {
         let version = match self.list().await? {
             Ok(version) => version,
-            Err(error) => return self.not_listed(&error, failures).await,
+            Err(error) => return self.handle_list_error(&error, failures).await,
         };
         *failures = 0;
-        self.access(Access::Watched).await?;
+        self.report_access(Access::Watched).await?;
         match self.watch(version).await {
-            Ended::Expired => Ok(Duration::ZERO),
-            Ended::NotAllowed => {
-                self.access(Access::Listed).await?;
-                Ok(LIST_EVERY)
+            WatchEnd::Expired => Ok(Duration::ZERO),
+            WatchEnd::NotAllowed => {
+                self.report_access(Access::Listed).await?;
+                Ok(LIST_INTERVAL)
             }
-            Ended::Unwanted => Err(Ended::Unwanted),
+            WatchEnd::ReceiverClosed => Err(WatchEnd::ReceiverClosed),
         }
     }
 
-    async fn send(&self, update: Update) -> Result<(), Ended> {
-        self.updates.send(update).await.map_err(|_| Ended::Unwanted)
+    async fn send(&self, update: Update) -> Result<(), WatchEnd> {
+        self.updates.send(update).await.map_err(|_| WatchEnd::ReceiverClosed)
     }
 
-    async fn current(&self, as_of: Instant) -> Result<(), Ended> {
+    async fn report_current(&self, as_of: Instant) -> Result<(), WatchEnd> {
         self.send(Update::Current { kind: self.kind, namespace: self.namespace.clone(), as_of: as_of.into_std() }).await
     }
 
-    async fn access(&self, access: Access) -> Result<(), Ended> {
+    async fn report_access(&self, access: Access) -> Result<(), WatchEnd> {
         self.send(Update::Access { kind: self.kind, namespace: self.namespace.clone(), access }).await
     }
 
-    async fn not_listed(&self, error: &PortError, failures: &mut u32) -> Result<Duration, Ended> {
+    async fn handle_list_error(&self, error: &PortError, failures: &mut u32) -> Result<Duration, WatchEnd> {
         match error {
             PortError::NotFound { .. } => {
                 self.send(Update::EndOfList { kind: self.kind, namespace: self.namespace.clone(), listed: BTreeSet::new() }).await?;
-                self.access(Access::NotServed).await?;
-                Ok(ASK_AGAIN)
+                self.report_access(Access::NotServed).await?;
+                Ok(ACCESS_RETRY_INTERVAL)
             }
             PortError::Refused { .. } => {
-                self.access(Access::Refused).await?;
-                Ok(ASK_AGAIN)
+                self.report_access(Access::Refused).await?;
+                Ok(ACCESS_RETRY_INTERVAL)
             }
             _ => {
-                self.access(Access::Lost { why: error.to_string() }).await?;
-                Ok(pause(failures))
+                self.report_access(Access::Lost { why: error.to_string() }).await?;
+                Ok(next_backoff(failures))
             }
         }
     }
 
     /// Reads the whole list, page by page, and returns its version.
-    async fn list(&self) -> Result<Result<String, PortError>, Ended> {
+    async fn list(&self) -> Result<Result<String, PortError>, WatchEnd> {
         let mut listed: BTreeSet<Key> = BTreeSet::new();
         let mut next = None;
         let begun = Instant::now();
@@ -170,65 +170,65 @@ impl One {
             self.send(Update::Put { kind: self.kind, objects: items }).await?;
             if more.is_none() {
                 self.send(Update::EndOfList { kind: self.kind, namespace: self.namespace.clone(), listed }).await?;
-                self.current(begun).await?;
+                self.report_current(begun).await?;
                 return Ok(Ok(version));
             }
             next = more;
         }
     }
 
-    async fn watch(&self, mut version: String) -> Ended {
+    async fn watch(&self, mut version: String) -> WatchEnd {
         let mut failures = 0;
         loop {
             // After a failure, a shorter watch shows soon whether the server responds again.
-            let lasts = if failures > 0 { self.lasts.min(CHECKED_WITHIN) } else { self.lasts };
-            let asked = Instant::now();
-            let why = match self.objects.watch(self.kind, self.namespace.as_deref(), &version, lasts).await {
-                Ok(events) => match self.take(events, &mut version, &mut failures).await {
-                    // The server ended the watch after `lasts`, but this information may have arrived later.
-                    Ok(None) => match self.current(Instant::now().min(asked + lasts)).await {
+            let watch_duration = if failures > 0 { self.watch_duration.min(PROBE_WATCH_DURATION) } else { self.watch_duration };
+            let requested_at = Instant::now();
+            let why = match self.objects.watch(self.kind, self.namespace.as_deref(), &version, watch_duration).await {
+                Ok(events) => match self.process_events(events, &mut version, &mut failures).await {
+                    // The server ended the watch after `watch_duration`, but this information may have arrived later.
+                    Ok(None) => match self.report_current(Instant::now().min(requested_at + watch_duration)).await {
                         Ok(()) => None,
                         Err(ended) => return ended,
                     },
                     Ok(why) => why,
                     Err(ended) => return ended,
                 },
-                Err(Unanswered::Status { code: 410, .. }) => return Ended::Expired,
-                Err(Unanswered::Status { code: 403 | 405, .. }) => return Ended::NotAllowed,
+                Err(RequestError::Status { code: 410, .. }) => return WatchEnd::Expired,
+                Err(RequestError::Status { code: 403 | 405, .. }) => return WatchEnd::NotAllowed,
                 Err(error) => Some(error.to_string()),
             };
             // A watch that the server ended as planned is no failure.
             let Some(why) = why else { continue };
-            if self.access(Access::Lost { why }).await.is_err() {
-                return Ended::Unwanted;
+            if self.report_access(Access::Lost { why }).await.is_err() {
+                return WatchEnd::ReceiverClosed;
             }
-            tokio::time::sleep(pause(&mut failures)).await;
+            tokio::time::sleep(next_backoff(&mut failures)).await;
         }
     }
 
     /// Reports the watch as restored at its first sign of life after a failure. An accepted request alone does not prove that the server
     /// responds.
-    async fn is_alive(&self, failures: &mut u32) -> Result<(), Ended> {
+    async fn report_recovery(&self, failures: &mut u32) -> Result<(), WatchEnd> {
         if std::mem::take(failures) > 0 {
-            self.access(Access::Watched).await?;
+            self.report_access(Access::Watched).await?;
         }
         Ok(())
     }
 
     /// Processes events until the stream ends. Returns `Some` with the reason if it failed.
-    async fn take(&self, mut events: super::api::Events, version: &mut String, failures: &mut u32) -> Result<Option<String>, Ended> {
+    async fn process_events(&self, mut events: super::api::Events, version: &mut String, failures: &mut u32) -> Result<Option<String>, WatchEnd> {
         loop {
-            let event = match tokio::time::timeout(self.silent, events.next()).await {
-                Err(_) => return Ok(Some(format!("the watch of {} was silent for {} s", self.kind.plural(), self.silent.as_secs()))),
+            let event = match tokio::time::timeout(self.idle_timeout, events.next()).await {
+                Err(_) => return Ok(Some(format!("the watch of {} was silent for {} s", self.kind.plural(), self.idle_timeout.as_secs()))),
                 Ok(None) => {
-                    self.is_alive(failures).await?;
+                    self.report_recovery(failures).await?;
                     return Ok(None);
                 }
                 Ok(Some(Err(error))) => return Ok(Some(error.to_string())),
                 Ok(Some(Ok(event))) => event,
             };
             if !matches!(event, WatchEvent::Error(_)) {
-                self.is_alive(failures).await?;
+                self.report_recovery(failures).await?;
             }
             match event {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
@@ -242,7 +242,7 @@ impl One {
                     }
                 }
                 WatchEvent::Bookmark(bookmark) => *version = bookmark.metadata.resource_version,
-                WatchEvent::Error(status) if status.code == 410 => return Err(Ended::Expired),
+                WatchEvent::Error(status) if status.code == 410 => return Err(WatchEnd::Expired),
                 WatchEvent::Error(status) => return Ok(Some(status.message)),
             }
         }
@@ -255,7 +255,7 @@ fn advance(version: &mut String, object: &Value) {
     }
 }
 
-fn pause(failures: &mut u32) -> Duration {
+fn next_backoff(failures: &mut u32) -> Duration {
     *failures += 1;
     RETRY_LONGEST.min(RETRY_FIRST * 2_u32.saturating_pow((*failures - 1).min(10)))
 }

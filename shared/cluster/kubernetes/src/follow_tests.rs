@@ -25,13 +25,13 @@ fn pod(name: &str) -> Value {
 }
 
 impl Lab {
-    fn new(token: &str, silent: Duration, prepare: impl FnOnce(&mut SimCluster, &Trouble)) -> Self {
+    fn new(token: &str, idle_timeout: Duration, prepare: impl FnOnce(&mut SimCluster, &Trouble)) -> Self {
         let (mut cluster, trouble) = (SimCluster::new("east", 1, Timestamp(0), SimParameters::default()), Trouble::default());
         prepare(&mut cluster, &trouble);
         let cluster = Arc::new(Mutex::new(cluster));
         let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
         let router = router_with_trouble(cluster.clone(), tokens, "admin".into(), trouble.clone());
-        let follower = Follower { silent, ..Follower::new(ApiObjects::new(client_from_router(router, token), TIMEOUT_MS), Vec::new()) };
+        let follower = Follower { idle_timeout, ..Follower::new(ApiObjects::new(client_from_router(router, token), TIMEOUT_MS), Vec::new()) };
         let (sender, updates) = mpsc::channel(8);
         // The roles of observers do not allow reading secrets.
         let kinds: Vec<Kind> = Inventory::KINDS.into_iter().chain([Kind::Secret]).collect();
@@ -43,10 +43,10 @@ impl Lab {
     async fn until(&mut self, what: &str, holds: impl Fn(&View) -> bool) {
         let wait = async {
             while !holds(&self.view) {
-                self.view.take(self.updates.recv().await.expect("it is followed"));
+                self.view.take(self.updates.recv().await.expect("the follower is running"));
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap_or_else(|_| panic!("not in time: {what}"));
+        tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap_or_else(|_| panic!("timed out: {what}"));
     }
 
     fn create(&self, name: &str) {
@@ -64,8 +64,8 @@ fn prepare(count: usize) -> impl FnOnce(&mut SimCluster, &Trouble) {
 }
 
 #[tokio::test]
-async fn a_list_of_several_pages_is_read_whole_and_then_followed() {
-    let mut lab = Lab::new("admin", LASTS, prepare(1100));
+async fn lists_all_pages_then_watches() {
+    let mut lab = Lab::new("admin", WATCH_DURATION, prepare(1100));
     lab.until("everything is read", |view| view.is_complete(&Inventory::KINDS, 0)).await;
     assert_eq!(pods(&lab.view), 1100);
     lab.create("new");
@@ -76,7 +76,7 @@ async fn a_list_of_several_pages_is_read_whole_and_then_followed() {
 }
 
 #[tokio::test]
-async fn a_watch_that_falls_silent_is_replaced_and_an_expired_one_begins_with_a_list() {
+async fn replaces_stalled_watch_and_relists_expired_one() {
     let mut lab = Lab::new("admin", Duration::from_millis(500), prepare(3));
     lab.until("everything is read", |view| view.is_complete(&Inventory::KINDS, 0)).await;
     lab.trouble.stall_watches(true);
@@ -88,7 +88,7 @@ async fn a_watch_that_falls_silent_is_replaced_and_an_expired_one_begins_with_a_
 }
 
 #[tokio::test]
-async fn the_content_of_config_maps_is_never_sent() {
+async fn reads_only_metadata_of_config_maps() {
     let map = |name: &str| json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "lab"}, "data": {"key": "content"}});
     let mut cluster = SimCluster::new("east", 1, Timestamp(0), SimParameters::default());
     cluster.store.create(map("old")).unwrap();
@@ -97,23 +97,23 @@ async fn the_content_of_config_maps_is_never_sent() {
     let router = router_with_trouble(cluster.clone(), tokens, "admin".into(), Trouble::default());
     let objects = ApiObjects::new(client_from_router(router, "reads"), TIMEOUT_MS);
     let page = objects.page(Kind::ConfigMap, Some("lab"), None).await.unwrap();
-    let mut events = objects.watch(Kind::ConfigMap, Some("lab"), &page.version, LASTS).await.unwrap();
+    let mut events = objects.watch(Kind::ConfigMap, Some("lab"), &page.version, WATCH_DURATION).await.unwrap();
     cluster.lock().unwrap().store.create(map("new")).unwrap();
-    let Some(Ok(WatchEvent::Added(new))) = events.next().await else { panic!("the new one is told of") };
+    let Some(Ok(WatchEvent::Added(new))) = events.next().await else { panic!("expected an Added event") };
     for (name, object) in [("old", &page.items[0]), ("new", &new)] {
         assert_eq!((&object["metadata"]["name"], object.get("data")), (&json!(name), None));
     }
 }
 
 #[tokio::test]
-async fn credentials_that_may_only_list_are_enough() {
-    let mut lab = Lab::new("reads", LASTS, prepare(3));
+async fn works_without_watch_permission() {
+    let mut lab = Lab::new("reads", WATCH_DURATION, prepare(3));
     lab.until("pods are listed", |view| pods(view) == 3).await;
     lab.until("the right that is missing is known", |view| view.refused().contains(&Kind::Secret)).await;
 }
 
 #[tokio::test]
-async fn a_token_that_has_expired_is_the_reason_that_is_given() {
-    let mut lab = Lab::new("admin", LASTS, |_, trouble| trouble.expire("admin"));
+async fn reports_expired_token() {
+    let mut lab = Lab::new("admin", WATCH_DURATION, |_, trouble| trouble.expire("admin"));
     lab.until("the reason is known", |view| view.lost().is_some_and(|why| why.contains("refuses the token"))).await;
 }

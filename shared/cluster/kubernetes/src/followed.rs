@@ -30,12 +30,12 @@ const WATCH_LENGTH: Duration = Duration::from_secs(4);
 /// The maximum number of queued updates. A page of a list is one update and takes several megabytes.
 const UPDATES_MAX: usize = 2;
 /// The deadline for the first lists. The largest clusters need less.
-const READ_WITHIN: Duration = Duration::from_secs(60);
+const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
-const USAGE_WITHIN: Duration = Duration::from_secs(2);
+const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the kinds that the facts depend on.
-fn kinds_of_facts() -> impl Iterator<Item = Kind> {
+fn fact_kinds() -> impl Iterator<Item = Kind> {
     Namespace::KINDS.into_iter().chain(guard::LISTED)
 }
 
@@ -46,7 +46,7 @@ impl KubernetesReader {
     /// Returns an error if the server does not answer.
     pub async fn missing_watches(&self) -> PortResult<Vec<String>> {
         let mut missing = Vec::new();
-        for kind in kinds_of_facts() {
+        for kind in fact_kinds() {
             if !self.objects().may_watch(kind).await? {
                 missing.push(format!("watch {}", kind.plural()));
             }
@@ -62,14 +62,14 @@ pub struct FollowedReader {
     changed: watch::Receiver<()>,
     /// The age in ms of the oldest information in the last reading.
     unseen_ms: AtomicI64,
-    trouble: tokio::sync::Mutex<Trouble>,
+    problem_state: tokio::sync::Mutex<ProblemState>,
     _tasks: JoinSet<()>,
 }
 
 /// Passes changes to a [`FollowedReader`] that opens no watches.
-pub struct Changes(Arc<Mutex<Mirror>>);
+pub struct ChangeFeed(Arc<Mutex<Mirror>>);
 
-impl Changes {
+impl ChangeFeed {
     /// Processes a change. Call this in the order in which the API server made the changes.
     pub fn take(&self, update: Update) {
         locked(&self.0).take(update);
@@ -77,14 +77,14 @@ impl Changes {
 }
 
 #[derive(Default)]
-struct Trouble {
+struct ProblemState {
     listing: Listing,
     last_lines: LastLines,
     /// Reads logs in the background. Requests for logs of an unreachable node last until their timeout, and facts must not wait for them.
     reading: Option<JoinHandle<LastLines>>,
 }
 
-impl Trouble {
+impl ProblemState {
     /// Stores the lines that were read since the last call, and starts to read the missing ones.
     async fn read_last_lines(&mut self, objects: &ApiObjects) {
         if let Some(reading) = self.reading.take_if(|reading| reading.is_finished())
@@ -108,13 +108,13 @@ impl FollowedReader {
     #[must_use]
     pub fn new(lists: KubernetesReader) -> Self {
         let (sender, mut updates) = mpsc::channel(UPDATES_MAX);
-        let (told, changed) = watch::channel(());
-        let mirror = Arc::new(Mutex::new(Mirror::of(lists.places().len())));
-        let follower = Follower::new(lists.objects().clone(), lists.places().to_vec());
-        let facts: Vec<Kind> = kinds_of_facts().collect();
-        let trouble: Vec<Kind> = Inventory::KINDS.into_iter().filter(|kind| !facts.contains(kind)).collect();
-        let mut tasks = follower.clone().with_watches_of(WATCH_LENGTH).start(&facts, &sender);
-        let mut others = follower.start(&trouble, &sender);
+        let (notify, changed) = watch::channel(());
+        let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
+        let follower = Follower::new(lists.objects().clone(), lists.allowed_namespaces().to_vec());
+        let facts: Vec<Kind> = fact_kinds().collect();
+        let problem_kinds: Vec<Kind> = Inventory::KINDS.into_iter().filter(|kind| !facts.contains(kind)).collect();
+        let mut tasks = follower.clone().with_watch_duration(WATCH_LENGTH).start(&facts, &sender);
+        let mut others = follower.start(&problem_kinds, &sender);
         drop(sender);
         // The other watches end with this task, and therefore with the reader.
         tasks.spawn(async move { while others.join_next().await.is_some() {} });
@@ -123,37 +123,37 @@ impl FollowedReader {
             while let Some(update) = updates.recv().await {
                 locked(&of_task).take(update);
                 // Sending fails if no reader is waiting, which is no problem.
-                _ = told.send(());
+                _ = notify.send(());
             }
         });
-        Self { lists, mirror, changed, unseen_ms: AtomicI64::new(0), trouble: tokio::sync::Mutex::default(), _tasks: tasks }
+        Self { lists, mirror, changed, unseen_ms: AtomicI64::new(0), problem_state: tokio::sync::Mutex::default(), _tasks: tasks }
     }
 
-    /// Creates a reader that opens no watches and learns changes only through the returned [`Changes`]. Runs on virtual time use it,
+    /// Creates a reader that opens no watches and learns changes only through the returned [`ChangeFeed`]. Runs on virtual time use it,
     /// because events of real watches would arrive at arbitrary times.
     #[must_use]
-    pub fn told(lists: KubernetesReader) -> (Self, Changes) {
-        let mirror = Arc::new(Mutex::new(Mirror::of(lists.places().len())));
+    pub fn with_change_feed(lists: KubernetesReader) -> (Self, ChangeFeed) {
+        let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
         let (_, changed) = watch::channel(());
-        let changes = Changes(mirror.clone());
-        let trouble = tokio::sync::Mutex::default();
-        (Self { lists, mirror, changed, unseen_ms: AtomicI64::new(0), trouble, _tasks: JoinSet::new() }, changes)
+        let changes = ChangeFeed(mirror.clone());
+        let problem_state = tokio::sync::Mutex::default();
+        (Self { lists, mirror, changed, unseen_ms: AtomicI64::new(0), problem_state, _tasks: JoinSet::new() }, changes)
     }
 
     /// Waits until every kind for the facts was read once or is known to be inaccessible.
-    async fn settled(&self) -> State {
+    async fn wait_for_sync(&self) -> State {
         let mut changed = self.changed.clone();
         let wait = async {
             loop {
                 changed.borrow_and_update();
                 let state = locked(&self.mirror).state();
                 match state {
-                    State::Beginning if changed.changed().await.is_ok() => {}
+                    State::Syncing if changed.changed().await.is_ok() => {}
                     state => return state,
                 }
             }
         };
-        tokio::time::timeout(READ_WITHIN, wait).await.unwrap_or(State::Beginning)
+        tokio::time::timeout(INITIAL_SYNC_TIMEOUT, wait).await.unwrap_or(State::Syncing)
     }
 
     fn problem(&self, listed: &Listed, last_lines: &LastLines) -> ClusterProblem {
@@ -176,13 +176,13 @@ impl FollowedReader {
 impl ClusterReader for FollowedReader {
     async fn read(&self, reserved: &BTreeMap<EntryId, u32>, targets: &BTreeSet<ServiceId>) -> PortResult<Vec<Service>> {
         let what = || "the cluster's API".to_owned();
-        match self.settled().await {
+        match self.wait_for_sync().await {
             State::Followed => {}
-            State::ByListsAlone => {
+            State::ListOnly => {
                 self.unseen_ms.store(0, Ordering::Relaxed);
                 return self.lists.read(reserved, targets).await;
             }
-            State::Beginning => return Err(PortError::Timeout { what: what() }),
+            State::Syncing => return Err(PortError::Timeout { what: what() }),
             State::Lost(why) => return Err(PortError::Unavailable { what: what(), why }),
         }
         let mut direct = BTreeMap::new();
@@ -190,7 +190,7 @@ impl ClusterReader for FollowedReader {
             direct.insert(namespace.to_owned(), self.lists.namespaces(Some(namespace)).await?.remove(namespace).unwrap_or_default());
         }
         let mut mirror = locked(&self.mirror);
-        let unseen_ms = i64::try_from(mirror.unseen().as_millis()).unwrap_or(i64::MAX);
+        let unseen_ms = i64::try_from(mirror.staleness().as_millis()).unwrap_or(i64::MAX);
         self.unseen_ms.store(unseen_ms, Ordering::Relaxed);
         Ok(mirror.services(&self.lists, &direct, reserved))
     }
@@ -201,10 +201,10 @@ impl ClusterReader for FollowedReader {
 
     async fn problems(&self, now: Timestamp) -> Option<Vec<ClusterProblem>> {
         let found = locked(&self.mirror).problems(now)?;
-        let mut trouble = self.trouble.lock().await;
-        trouble.listing.update(found, now);
-        trouble.read_last_lines(self.lists.objects()).await;
-        Some(trouble.listing.listed().into_iter().map(|listed| self.problem(listed, &trouble.last_lines)).collect())
+        let mut problem_state = self.problem_state.lock().await;
+        problem_state.listing.update(found, now);
+        problem_state.read_last_lines(self.lists.objects()).await;
+        Some(problem_state.listing.listed().into_iter().map(|listed| self.problem(listed, &problem_state.last_lines)).collect())
     }
 
     fn names(&self) -> Option<Vec<WorkloadNames>> {
@@ -213,7 +213,7 @@ impl ClusterReader for FollowedReader {
 
     async fn usage(&self) -> Vec<SignalBatch> {
         // Many clusters have no metrics server, and facts must not wait for a slow one.
-        let Ok(Ok(usage)) = tokio::time::timeout(USAGE_WITHIN, self.lists.objects().usage()).await else { return Vec::new() };
+        let Ok(Ok(usage)) = tokio::time::timeout(USAGE_TIMEOUT, self.lists.objects().usage()).await else { return Vec::new() };
         let (mirror, cluster) = (locked(&self.mirror), self.lists.cluster());
         usage::signals(cluster, &usage, |namespace, name| mirror.pod(cluster, namespace, name))
     }

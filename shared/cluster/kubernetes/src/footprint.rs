@@ -31,17 +31,17 @@ pub(super) fn list<'a>(pod_spec: &'a Value, name: &str) -> impl Iterator<Item = 
 }
 
 /// Returns the resources of each pod of this workload's template.
-pub(super) fn of_one_pod(workload: &Value) -> Amounts {
+pub(super) fn pod_resources(workload: &Value) -> Amounts {
     let spec = workload.pointer("/spec/template/spec").unwrap_or(&Value::Null);
-    let amounts = COUNTED.into_iter().map(|(name, part, resource)| (name, of_pod(spec, part, resource)));
+    let amounts = COUNTED.into_iter().map(|(name, part, resource)| (name, pod_amount(spec, part, resource)));
     amounts.chain([("pods", 1.0)]).collect()
 }
 
 /// Returns the amount for a pod. Init containers run one after another, each beside the sidecars that were started before it.
-fn of_pod(spec: &Value, part: &str, resource: &str) -> f64 {
+fn pod_amount(spec: &Value, part: &str, resource: &str) -> f64 {
     let (mut sidecars, mut most_at_start) = (0.0, 0.0f64);
     for container in list(spec, "initContainers") {
-        let asked = of_container(container, part, resource);
+        let asked = container_amount(container, part, resource);
         if is_sidecar(container) {
             sidecars += asked;
             most_at_start = most_at_start.max(sidecars);
@@ -49,15 +49,15 @@ fn of_pod(spec: &Value, part: &str, resource: &str) -> f64 {
             most_at_start = most_at_start.max(sidecars + asked);
         }
     }
-    let running: f64 = list(spec, "containers").map(|container| of_container(container, part, resource)).sum();
+    let running: f64 = list(spec, "containers").map(|container| container_amount(container, part, resource)).sum();
     let overhead = spec.get("overhead").and_then(|overhead| quantity::of(overhead.get(resource)?)).unwrap_or(0.0);
     (running + sidecars).max(most_at_start) + overhead
 }
 
 /// Returns the amount for a container. A missing request defaults to the limit.
-fn of_container(container: &Value, part: &str, resource: &str) -> f64 {
-    let said = |part: &str| quantity::of(container.get("resources")?.get(part)?.get(resource)?);
-    said(part).or_else(|| said("limits")).unwrap_or(0.0)
+fn container_amount(container: &Value, part: &str, resource: &str) -> f64 {
+    let declared = |part: &str| quantity::of(container.get("resources")?.get(part)?.get(resource)?);
+    declared(part).or_else(|| declared("limits")).unwrap_or(0.0)
 }
 
 #[cfg(test)]
@@ -73,12 +73,12 @@ mod tests {
     }
 
     #[test]
-    fn sidecars_count_beside_the_containers_and_init_containers_before_them() {
+    fn counts_sidecars_and_init_containers() {
         let (init, sidecar) = (json!({}), json!({"restartPolicy": "Always"}));
         let of = |init_containers: Vec<Value>| {
             let spec =
                 json!({"initContainers": init_containers, "containers": [memory("cart", 300, &init)], "overhead": {"memory": "10Mi"}});
-            of_one_pod(&json!({"spec": {"template": { "spec": spec }}}))["limits.memory"] / f64::from(1 << 20)
+            pod_resources(&json!({"spec": {"template": { "spec": spec }}}))["limits.memory"] / f64::from(1 << 20)
         };
         assert_eq!(of(vec![]), 310.0);
         assert_eq!(of(vec![memory("migrate", 200, &init)]), 310.0, "it is over when the others start");

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 pub const FENCED_GENERATIONS: &str = "picket.dev/fenced-generations";
 
 /// The space for this annotation and the four annotations of the Deployment controller, including a history of several revisions.
-const ROOM_BYTES: usize = 400;
+const RESERVED_BYTES: usize = 400;
 
 /// Returns whether the server counts changes of this object's spec.
 pub(super) fn counts_specs(at: &ObjectRef) -> bool {
@@ -25,7 +25,7 @@ pub(super) fn counts_annotations(at: &ObjectRef) -> bool {
 }
 
 /// Returns the last generation that changed more than the fence; `None` if the object has no generation.
-pub(super) fn of_substance(object: &Value) -> Option<i64> {
+pub(super) fn last_content_change(object: &Value) -> Option<i64> {
     let generation = object.pointer("/metadata/generation").and_then(Value::as_i64)?;
     let noted = stamp::read(object, FENCED_GENERATIONS).and_then(|note| {
         let (first, last) = note.split_once('-')?;
@@ -38,15 +38,15 @@ pub(super) fn of_substance(object: &Value) -> Option<i64> {
 }
 
 /// Returns the value of [`FENCED_GENERATIONS`] for the next fence on this version of the object.
-pub(super) fn note(at: &ObjectRef, object: &Value) -> Option<String> {
+pub(super) fn next_annotation(at: &ObjectRef, object: &Value) -> Option<String> {
     let next = object.pointer("/metadata/generation").and_then(Value::as_i64)? + 1;
-    counts_annotations(at).then(|| of_substance(object).map(|substance| format!("{substance}-{next}")))?
+    counts_annotations(at).then(|| last_content_change(object).map(|first| format!("{first}-{next}")))?
 }
 
 /// Returns a placeholder that a dry run writes to check that there is room for the annotation. The Deployment controller copies the
 /// annotations to the `ReplicaSet` and adds its own; if they do not fit, the rollout stops.
-pub(super) fn longest_note(at: &ObjectRef) -> Option<(String, Value)> {
-    counts_annotations(at).then(|| (stamp::annotation(FENCED_GENERATIONS), json!("0".repeat(ROOM_BYTES))))
+pub(super) fn placeholder_annotation(at: &ObjectRef) -> Option<(String, Value)> {
+    counts_annotations(at).then(|| (stamp::annotation(FENCED_GENERATIONS), json!("0".repeat(RESERVED_BYTES))))
 }
 
 #[cfg(test)]
@@ -54,29 +54,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fences_are_no_change_and_every_other_write_is_one() {
+    fn ignores_generations_from_fences() {
         let at = Kind::Deployment.named("shop", "cart");
         let mut object = json!({"metadata": {"generation": 4, "annotations": {}}});
-        assert_eq!(of_substance(&object), Some(4));
+        assert_eq!(last_content_change(&object), Some(4));
         for generation in [5, 6] {
-            object["metadata"]["annotations"][FENCED_GENERATIONS] = json!(note(&at, &object).unwrap());
+            object["metadata"]["annotations"][FENCED_GENERATIONS] = json!(next_annotation(&at, &object).unwrap());
             object["metadata"]["generation"] = json!(generation);
-            assert_eq!(of_substance(&object), Some(4), "fenced");
+            assert_eq!(last_content_change(&object), Some(4), "fenced");
         }
         object["metadata"]["generation"] = json!(7);
-        assert_eq!(of_substance(&object), Some(7), "the note is about what stood before");
-        assert_eq!(note(&at, &object).as_deref(), Some("7-8"));
+        assert_eq!(last_content_change(&object), Some(7), "the annotation covers only earlier generations");
+        assert_eq!(next_annotation(&at, &object).as_deref(), Some("7-8"));
     }
 
     #[test]
-    fn a_note_that_cannot_be_so_says_nothing() {
+    fn ignores_invalid_annotation() {
         for note in ["", "4", "7-7", "9-7", "x-7", "3-8"] {
             let object = json!({"metadata": {"generation": 7, "annotations": { FENCED_GENERATIONS: note }}});
-            assert_eq!(of_substance(&object), Some(7), "{note}");
+            assert_eq!(last_content_change(&object), Some(7), "{note}");
         }
-        assert_eq!(of_substance(&json!({"metadata": {}})), None);
+        assert_eq!(last_content_change(&json!({"metadata": {}})), None);
         assert_eq!(
-            note(&Kind::NetworkPolicy.named("shop", "cart"), &json!({"metadata": {"generation": 1}})),
+            next_annotation(&Kind::NetworkPolicy.named("shop", "cart"), &json!({"metadata": {"generation": 1}})),
             None,
             "its annotations do not count"
         );

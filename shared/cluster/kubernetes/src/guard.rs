@@ -11,20 +11,19 @@ use picket_core::ports::{PortError, PortResult};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// The port of DNS.
 const DNS_PORT: u64 = 53;
-const CRITICAL: [&str; 2] = ["system-cluster-critical", "system-node-critical"];
+const CRITICAL_PRIORITY_CLASSES: [&str; 2] = ["system-cluster-critical", "system-node-critical"];
 /// The namespace in `deploy/kubernetes/rbac.yaml`, the name of Picket's image, and the value of its labels.
 const PICKET: &str = "picket";
 /// Labels that contain the name of an application.
-const NAMING: [&str; 4] = ["app", "k8s-app", "app.kubernetes.io/name", "app.kubernetes.io/part-of"];
+const NAME_LABELS: [&str; 4] = ["app", "k8s-app", "app.kubernetes.io/name", "app.kubernetes.io/part-of"];
 
 /// The kinds that are listed only for this purpose.
 pub(super) const LISTED: [Kind; 4] =
     [Kind::Service, Kind::ValidatingWebhookConfiguration, Kind::MutatingWebhookConfiguration, Kind::ApiService];
 
 /// A Service that the cluster depends on.
-struct Backed {
+struct CriticalService {
     guard: Guard,
     /// The labels that select its pods; `None` for a Service without a selector, which may use any pod of its namespace.
     selector: Option<Map<String, Value>>,
@@ -32,13 +31,13 @@ struct Backed {
 
 /// The Services that the cluster depends on.
 pub(super) struct Guards {
-    by_namespace: BTreeMap<String, Vec<Backed>>,
+    by_namespace: BTreeMap<String, Vec<CriticalService>>,
     /// Whether all kinds in [`LISTED`] could be read.
     complete: bool,
 }
 
 /// Lists a kind. Returns `None` if the credentials do not allow it or the server does not have the kind.
-pub(super) async fn listed<O: Objects>(objects: &O, kind: Kind) -> PortResult<Option<Vec<Value>>> {
+pub(super) async fn try_list<O: Objects>(objects: &O, kind: Kind) -> PortResult<Option<Vec<Value>>> {
     match objects.list(kind, None).await {
         Ok(list) => Ok(Some(list)),
         Err(PortError::Refused { .. } | PortError::NotFound { .. }) => Ok(None),
@@ -54,26 +53,26 @@ impl Guards {
     pub async fn read<O: Objects>(objects: &O) -> PortResult<Self> {
         let mut lists = BTreeMap::new();
         for kind in LISTED {
-            lists.insert(kind, listed(objects, kind).await?);
+            lists.insert(kind, try_list(objects, kind).await?);
         }
-        Ok(Self::of_lists(&lists.iter().map(|(kind, list)| (*kind, list.as_ref().map(|list| list.iter().collect()))).collect()))
+        Ok(Self::from_lists(&lists.iter().map(|(kind, list)| (*kind, list.as_ref().map(|list| list.iter().collect()))).collect()))
     }
 
     /// Creates the guards from the objects of each kind in [`LISTED`]; `None` for a kind that the credentials cannot list.
-    pub fn of_lists(lists: &BTreeMap<Kind, Option<Vec<&Value>>>) -> Self {
+    pub fn from_lists(lists: &BTreeMap<Kind, Option<Vec<&Value>>>) -> Self {
         let of = |kind: Kind| lists.get(&kind).into_iter().flatten().flatten().copied();
         let mut referred = BTreeMap::new();
         for hook in of(Kind::ValidatingWebhookConfiguration).chain(of(Kind::MutatingWebhookConfiguration)).flat_map(webhooks) {
             referred.extend(service_in(hook, "/clientConfig/service").map(|at| (at, Guard::Webhook)));
         }
         referred.extend(of(Kind::ApiService).filter_map(|api| Some((service_in(api, "/spec/service")?, Guard::ApiService))));
-        let mut by_namespace: BTreeMap<String, Vec<Backed>> = BTreeMap::new();
+        let mut by_namespace: BTreeMap<String, Vec<CriticalService>> = BTreeMap::new();
         for service in of(Kind::Service) {
             let (Some(namespace), Some(name)) = (text(service, "/metadata/namespace"), text(service, "/metadata/name")) else { continue };
             let guard = if serves_dns(service) { Some(Guard::ClusterDns) } else { referred.get(&(namespace, name)).copied() };
             if let Some(guard) = guard {
                 let selector = service.pointer("/spec/selector").and_then(Value::as_object).filter(|selector| !selector.is_empty());
-                by_namespace.entry(namespace.to_owned()).or_default().push(Backed { guard, selector: selector.cloned() });
+                by_namespace.entry(namespace.to_owned()).or_default().push(CriticalService { guard, selector: selector.cloned() });
             }
         }
         let complete = lists.values().all(Option::is_some);
@@ -89,7 +88,7 @@ impl Guards {
         if protected.is_system(namespace) {
             return Guard::SystemNamespace;
         }
-        if text(deployment, "/spec/template/spec/priorityClassName").is_some_and(|class| CRITICAL.contains(&class)) {
+        if text(deployment, "/spec/template/spec/priorityClassName").is_some_and(|class| CRITICAL_PRIORITY_CLASSES.contains(&class)) {
             return Guard::PriorityClass;
         }
         let backed = self.by_namespace.get(namespace).into_iter().flatten();
@@ -104,7 +103,7 @@ impl Guards {
     }
 }
 
-impl Backed {
+impl CriticalService {
     /// Returns `None` if the Service does not select the Deployment's pods.
     fn guard_of(&self, deployment: &Value) -> Option<Guard> {
         let Some(selector) = &self.selector else { return Some(Guard::Unknown) };
@@ -130,8 +129,8 @@ fn serves_dns(service: &Value) -> bool {
 /// Returns the name of a workload and the application names in its labels.
 fn names(deployment: &Value) -> impl Iterator<Item = &str> {
     let labels = ["/metadata/labels", "/spec/template/metadata/labels"].into_iter().filter_map(move |at| deployment.pointer(at));
-    let said = labels.flat_map(|labels| NAMING.into_iter().filter_map(move |key| labels.get(key)?.as_str()));
-    text(deployment, "/metadata/name").into_iter().chain(said)
+    let declared = labels.flat_map(|labels| NAME_LABELS.into_iter().filter_map(move |key| labels.get(key)?.as_str()));
+    text(deployment, "/metadata/name").into_iter().chain(declared)
 }
 
 fn is_picket(deployment: &Value, namespace: &str) -> bool {
@@ -166,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_api_server_and_every_pod_call_is_guarded() {
+    async fn guards_dns_webhooks_and_api_services() {
         let objects = InMemoryObjects::default();
         for (name, port) in [("names", 53), ("checker", 443), ("figures", 443), ("web", 80)] {
             objects.put(service("ops", name, &json!({"selector": {"app": name}, "ports": [{"port": port, "protocol": "TCP"}]})));
@@ -188,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_workload_says_itself_what_it_is() {
+    async fn guards_by_workload_properties() {
         let objects = InMemoryObjects::default();
         let with = |pointer: &str, value: Value| {
             let mut deployment = deployment("shop", "edge");

@@ -29,11 +29,10 @@ impl InMemoryObjects {
         let at = name_of(&object);
         let mut state = self.lock();
         let old = state.objects.get(&at).cloned();
-        settle(&mut object, old.as_ref());
+        set_server_fields(&mut object, old.as_ref());
         state.store(&at, object)
     }
 
-    /// Reads one object.
     #[must_use]
     pub fn read(&self, at: &ObjectRef) -> Option<Value> {
         self.lock().objects.get(at).cloned()
@@ -69,16 +68,16 @@ fn name_of(object: &Value) -> ObjectRef {
 
 /// Sets the fields that the server manages: the uid, and the generation, which counts changes of a spec, and for a Deployment also of its
 /// annotations.
-fn settle(object: &mut Value, old: Option<&Value>) {
+fn set_server_fields(object: &mut Value, old: Option<&Value>) {
     let at = name_of(object);
     let counts = generation::counts_specs(&at);
     match old {
         Some(old) => {
             object["metadata"]["uid"] = old["metadata"]["uid"].clone();
             if counts {
-                let standing = old["metadata"]["generation"].as_i64().unwrap_or(1);
+                let existing = old["metadata"]["generation"].as_i64().unwrap_or(1);
                 let annotated = generation::counts_annotations(&at) && annotations(old) != annotations(object);
-                object["metadata"]["generation"] = json!(standing + i64::from(old["spec"] != object["spec"] || annotated));
+                object["metadata"]["generation"] = json!(existing + i64::from(old["spec"] != object["spec"] || annotated));
             }
         }
         None => {
@@ -94,8 +93,8 @@ fn annotations(object: &Value) -> Option<&serde_json::Map<String, Value>> {
     object["metadata"]["annotations"].as_object().filter(|annotations| !annotations.is_empty())
 }
 
-fn fence(at: &ObjectRef, namespace: Option<&Value>, old: Option<&Value>, new: &Value) -> PortResult<()> {
-    let Some(new) = stamp::token(new) else { return Err(refused(at, "the write bears no fencing token")) };
+fn check_fence(at: &ObjectRef, namespace: Option<&Value>, old: Option<&Value>, new: &Value) -> PortResult<()> {
+    let Some(new) = stamp::token(new) else { return Err(refused(at, "the write has no fencing token")) };
     if old.and_then(stamp::token).is_some_and(|old| new < old) {
         return Err(refused(at, "the fencing token is lower than one already accepted"));
     }
@@ -133,8 +132,8 @@ impl Objects for InMemoryObjects {
         }
         let mut new = old.clone();
         merge(&mut new, patch);
-        fence(at, state.namespace_of(at), Some(&old), &new)?;
-        settle(&mut new, Some(&old));
+        check_fence(at, state.namespace_of(at), Some(&old), &new)?;
+        set_server_fields(&mut new, Some(&old));
         Ok(if mode == Mode::Commit { state.store(at, new) } else { new })
     }
 
@@ -144,8 +143,8 @@ impl Objects for InMemoryObjects {
             return Err(PortError::Conflict { what: label(at) });
         }
         let mut new = object.clone();
-        fence(at, state.namespace_of(at), None, &new)?;
-        settle(&mut new, None);
+        check_fence(at, state.namespace_of(at), None, &new)?;
+        set_server_fields(&mut new, None);
         Ok(if mode == Mode::Commit { state.store(at, new) } else { new })
     }
 
@@ -160,16 +159,16 @@ impl Objects for InMemoryObjects {
 
 #[cfg(test)]
 mod tests {
-    use super::super::conformance::{self, World};
+    use super::super::conformance::{self, TestCluster};
     use super::*;
 
-    impl World for InMemoryObjects {
+    impl TestCluster for InMemoryObjects {
         type Objects = Self;
 
         fn objects(&self) -> Self {
             self.clone()
         }
-        fn put_as_somebody_else(&self, object: Value) {
+        fn put_external(&self, object: Value) {
             self.put(object);
         }
         fn read(&self, at: &ObjectRef) -> Option<Value> {

@@ -74,7 +74,7 @@ impl<O: Objects> Executor<O> {
     ///
     /// # Errors
     /// Returns an error if the server refuses them or does not answer.
-    pub async fn takes_credentials(&self) -> PortResult<()> {
+    pub async fn check_credentials(&self) -> PortResult<()> {
         self.may("get", Kind::Deployment).await.map(drop)
     }
 
@@ -89,7 +89,7 @@ impl<O: Objects> Executor<O> {
     /// When the server does not answer.
     pub async fn enforcement(&self) -> PortResult<Enforcement> {
         let deployments = self.objects().list(Kind::Deployment, None).await?;
-        let Some(deployment) = deployments.iter().find(|deployment| plan::hands_off(deployment).is_none()) else {
+        let Some(deployment) = deployments.iter().find(|deployment| plan::unmanaged_reason(deployment).is_none()) else {
             return Ok(Enforcement::Unknown);
         };
         let text = |pointer: &str| deployment.pointer(pointer).and_then(serde_json::Value::as_str).unwrap_or_default();

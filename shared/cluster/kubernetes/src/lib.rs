@@ -36,12 +36,12 @@ mod rollout;
 mod service_proxy;
 mod stamp;
 mod strategy;
-mod told;
+mod history;
 mod usage;
 mod writers;
 
 #[cfg(test)]
-mod against_server;
+mod server_tests;
 #[cfg(test)]
 mod conformance;
 #[cfg(test)]
@@ -50,12 +50,12 @@ mod live;
 mod requests;
 
 pub use account::ObserverAccount;
-pub use api::{ApiObjects, ApiWay, KubeClient};
+pub use api::{ApiObjects, ApiTransport, KubeClient};
 pub use client::{ClientError, ClusterAccess, Kubeconfig, client, client_from_router};
-pub use error::Unanswered;
+pub use error::RequestError;
 pub use executor::Executor;
 pub use follow::Follower;
-pub use followed::{Changes, FollowedReader};
+pub use followed::{ChangeFeed, FollowedReader};
 pub use generation::FENCED_GENERATIONS;
 pub use in_memory::InMemoryObjects;
 pub use inspection::{Enforcement, Rights};

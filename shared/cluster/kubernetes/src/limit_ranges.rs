@@ -6,7 +6,7 @@ use picket_core::quantity;
 use serde_json::{Value, json};
 
 /// Returns the workload with the default values for its containers.
-pub(super) fn filled_in(ranges: &[Value], workload: &Value) -> Value {
+pub(super) fn with_defaults(ranges: &[Value], workload: &Value) -> Value {
     let mut workload = workload.clone();
     for name in ["initContainers", "containers"] {
         let containers = workload.pointer_mut("/spec/template/spec").and_then(|spec| spec.get_mut(name)?.as_array_mut());
@@ -23,8 +23,8 @@ pub(super) fn filled_in(ranges: &[Value], workload: &Value) -> Value {
     workload
 }
 
-fn fill(container: &mut Value, part: &str, usual: &Value) {
-    for (resource, amount) in usual.as_object().into_iter().flatten() {
+fn fill(container: &mut Value, part: &str, defaults: &Value) {
+    for (resource, amount) in defaults.as_object().into_iter().flatten() {
         if container.pointer(&format!("/resources/{part}/{resource}")).is_none_or(Value::is_null) {
             if !container["resources"][part].is_object() {
                 container["resources"][part] = json!({});
@@ -35,22 +35,22 @@ fn fill(container: &mut Value, part: &str, usual: &Value) {
 }
 
 /// Returns the reason why the server would refuse the pods of this workload, or `None` if it accepts them. Expects the result of
-/// [`filled_in`].
-pub(super) fn broken(ranges: &[Value], workload: &Value) -> Option<String> {
+/// [`with_defaults`].
+pub(super) fn violation(ranges: &[Value], workload: &Value) -> Option<String> {
     let spec = workload.pointer("/spec/template/spec")?;
     let containers = || list(spec, "initContainers").chain(list(spec, "containers"));
     let of_containers = items(ranges, "Container").find_map(|item| {
         let bounds = bounds(item);
         containers().find_map(|container| {
-            let asked = |part: &str, resource: &str| quantity::of(container.pointer(&format!("/resources/{part}/{resource}"))?);
+            let requested = |part: &str, resource: &str| quantity::of(container.pointer(&format!("/resources/{part}/{resource}"))?);
             let name = container["name"].as_str().unwrap_or_default();
-            bounds.iter().find_map(|bound| bound.broken(asked)).map(|why| format!("container {name}: {why}"))
+            bounds.iter().find_map(|bound| bound.violation(requested)).map(|why| format!("container {name}: {why}"))
         })
     });
     of_containers.or_else(|| {
-        let amounts = super::footprint::of_one_pod(workload);
-        let asked = |part: &str, resource: &str| amounts.get(format!("{part}.{resource}").as_str()).copied().filter(|amount| *amount > 0.0);
-        items(ranges, "Pod").flat_map(bounds).find_map(|bound| bound.broken(asked)).map(|why| format!("one pod: {why}"))
+        let amounts = super::footprint::pod_resources(workload);
+        let requested = |part: &str, resource: &str| amounts.get(format!("{part}.{resource}").as_str()).copied().filter(|amount| *amount > 0.0);
+        items(ranges, "Pod").flat_map(bounds).find_map(|bound| bound.violation(requested)).map(|why| format!("one pod: {why}"))
     })
 }
 
@@ -63,30 +63,30 @@ fn items<'a>(ranges: &'a [Value], wanted: &'static str) -> impl Iterator<Item = 
 struct Bound<'a> {
     resource: &'a str,
     amount: &'a Value,
-    is_most: bool,
+    is_upper: bool,
 }
 
 fn bounds(item: &Value) -> Vec<Bound<'_>> {
-    let of = |key: &str, is_most: bool| {
-        let said = item.get(key).and_then(Value::as_object).into_iter().flatten();
-        said.map(move |(resource, amount)| Bound { resource, amount, is_most }).collect::<Vec<_>>()
+    let of = |key: &str, is_upper: bool| {
+        let declared = item.get(key).and_then(Value::as_object).into_iter().flatten();
+        declared.map(move |(resource, amount)| Bound { resource, amount, is_upper }).collect::<Vec<_>>()
     };
     of("min", false).into_iter().chain(of("max", true)).collect()
 }
 
 impl Bound<'_> {
-    fn broken(&self, asked: impl Fn(&str, &str) -> Option<f64>) -> Option<String> {
-        let Self { resource, amount, is_most } = self;
+    fn violation(&self, requested: impl Fn(&str, &str) -> Option<f64>) -> Option<String> {
+        let Self { resource, amount, is_upper } = self;
         let bound = quantity::of(amount)?;
         // An upper bound requires that the pod has a limit, and a lower bound requires that it has a request.
-        let must_say = if *is_most { "limits" } else { "requests" };
-        let word = if *is_most { "at most" } else { "at least" };
+        let required = if *is_upper { "limits" } else { "requests" };
+        let word = if *is_upper { "at most" } else { "at least" };
         let amount = amount.as_str().map_or_else(|| amount.to_string(), ToOwned::to_owned);
-        if asked(must_say, resource).is_none() {
-            return Some(format!("the namespace's LimitRange allows {word} {amount} of {resource}, and it says nothing"));
+        if requested(required, resource).is_none() {
+            return Some(format!("the namespace's LimitRange allows {word} {amount} of {resource}, but no value is set"));
         }
-        let out = |asked: f64| if *is_most { asked > bound } else { asked < bound };
-        let is_broken = ["requests", "limits"].into_iter().filter_map(|part| asked(part, resource)).any(out);
+        let out = |requested: f64| if *is_upper { requested > bound } else { requested < bound };
+        let is_broken = ["requests", "limits"].into_iter().filter_map(|part| requested(part, resource)).any(out);
         is_broken.then(|| format!("the namespace's LimitRange allows {word} {amount} of {resource}"))
     }
 }
@@ -105,35 +105,35 @@ mod tests {
 
     /// A real server gave the same results for pods in a namespace with this `LimitRange`.
     #[test]
-    fn pods_are_turned_away_as_the_api_server_does() {
+    fn rejects_same_pods_as_api_server() {
         let ranges = range(&json!({"type": "Container", "max": {"memory": "1Gi"}, "min": {"memory": "16Mi"},
             "default": {"memory": "256Mi"}, "defaultRequest": {"memory": "128Mi"}}));
-        let broken = |resources: Value| broken(&ranges, &filled_in(&ranges, &workload(&resources)));
-        assert_eq!(broken(json!({})), None);
-        assert_eq!(broken(json!({"limits": {"memory": "1Gi"}})), None);
-        let told = broken(json!({"limits": {"memory": "2Gi"}})).unwrap();
-        assert_eq!(told, "container cart: the namespace's LimitRange allows at most 1Gi of memory");
-        assert!(broken(json!({"limits": {"memory": "8Mi"}})).unwrap().contains("at least 16Mi"));
-        assert!(broken(json!({"limits": {"memory": "8Mi"}, "requests": {"memory": "8Mi"}})).is_some());
+        let violation = |resources: Value| violation(&ranges, &with_defaults(&ranges, &workload(&resources)));
+        assert_eq!(violation(json!({})), None);
+        assert_eq!(violation(json!({"limits": {"memory": "1Gi"}})), None);
+        let message = violation(json!({"limits": {"memory": "2Gi"}})).unwrap();
+        assert_eq!(message, "container cart: the namespace's LimitRange allows at most 1Gi of memory");
+        assert!(violation(json!({"limits": {"memory": "8Mi"}})).unwrap().contains("at least 16Mi"));
+        assert!(violation(json!({"limits": {"memory": "8Mi"}, "requests": {"memory": "8Mi"}})).is_some());
     }
 
     #[test]
-    fn what_is_left_out_is_filled_in_once() {
+    fn applies_defaults_to_missing_values() {
         let ranges =
             range(&json!({"type": "Container", "default": {"memory": "256Mi", "cpu": "1"}, "defaultRequest": {"memory": "128Mi"}}));
         let resources =
-            |given: Value| filled_in(&ranges, &workload(&given)).pointer("/spec/template/spec/containers/0/resources").cloned().unwrap();
+            |given: Value| with_defaults(&ranges, &workload(&given)).pointer("/spec/template/spec/containers/0/resources").cloned().unwrap();
         assert_eq!(resources(Value::Null), json!({"limits": {"memory": "256Mi", "cpu": "1"}, "requests": {"memory": "128Mi"}}));
         let given = json!({"limits": {"memory": "64Mi"}});
         assert_eq!(resources(given), json!({"limits": {"memory": "64Mi", "cpu": "1"}, "requests": {"memory": "64Mi"}}));
-        assert_eq!(filled_in(&[], &workload(&json!({}))), workload(&json!({})), "nothing to fill in");
+        assert_eq!(with_defaults(&[], &workload(&json!({}))), workload(&json!({})), "nothing to fill in");
     }
 
     #[test]
-    fn a_pod_is_measured_whole() {
+    fn pod_bounds_apply_to_whole_pod() {
         let ranges = range(&json!({"type": "Pod", "max": {"memory": "1Gi"}}));
-        assert_eq!(broken(&ranges, &workload(&json!({"limits": {"memory": "1Gi"}}))), None);
-        assert!(broken(&ranges, &workload(&json!({"limits": {"memory": "1025Mi"}}))).unwrap().starts_with("one pod"));
-        assert!(broken(&ranges, &workload(&json!({}))).unwrap().contains("it says nothing"));
+        assert_eq!(violation(&ranges, &workload(&json!({"limits": {"memory": "1Gi"}}))), None);
+        assert!(violation(&ranges, &workload(&json!({"limits": {"memory": "1025Mi"}}))).unwrap().starts_with("one pod"));
+        assert!(violation(&ranges, &workload(&json!({}))).unwrap().contains("no value is set"));
     }
 }

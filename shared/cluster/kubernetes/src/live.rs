@@ -1,7 +1,7 @@
 //! Tests with the controllers of a cluster: always in a simulated one, and also in a real one if `PICKET_TEST_KUBECONFIG` names an
 //! administrator's kubeconfig. The real cluster needs Picket's manifests. The tests create their own namespaces there and delete them.
 
-use super::against_server::Simulated;
+use super::server_tests::SimulatedServer;
 use super::objects::{Kind, Mode, Objects as _};
 use super::{ApiObjects, Executor, rollout, stamp};
 use axum::http::Request;
@@ -25,7 +25,7 @@ const TIMEOUT_MS: u64 = 5000;
 const ROLLOUT_MAX: Duration = Duration::from_secs(60);
 
 /// A Deployment applied by the manager `helm`, with the clients that change it.
-struct Scene {
+struct Fixture {
     admin: kube::Client,
     actuator: ApiObjects,
     service: ServiceId,
@@ -33,9 +33,9 @@ struct Scene {
     simulated: Option<Arc<Mutex<SimCluster>>>,
 }
 
-impl Scene {
+impl Fixture {
     async fn simulated() -> Self {
-        let world = Simulated::new();
+        let world = SimulatedServer::new();
         let cluster = world.cluster();
         let service = cluster.lock().unwrap().service_ids().into_iter().find(|service| service.name == "cart").unwrap();
         let scene = Self { admin: world.admin(), actuator: world.objects("writes"), service, simulated: Some(cluster) };
@@ -50,13 +50,13 @@ impl Scene {
         let service = ServiceId::new("real", format!("picket-live-{name}").as_str(), "cart");
         let path = "/api/v1/namespaces/picket/serviceaccounts/actuator/token";
         let (code, token) =
-            ask(&admin, "POST", path, JSON, &json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}})).await;
+            send_request(&admin, "POST", path, JSON, &json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}})).await;
         assert_eq!(code, 201, "are picket's manifests applied? {token}");
         let token = token["status"]["token"].as_str().unwrap().to_owned();
         let actuator = client_of(kubeconfig, Some(token)).await;
         let scene = Self { admin, actuator: ApiObjects::new(actuator, TIMEOUT_MS), service, simulated: None };
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": scene.service.namespace}});
-        assert_eq!(ask(&scene.admin, "POST", "/api/v1/namespaces", JSON, &namespace).await.0, 201);
+        assert_eq!(send_request(&scene.admin, "POST", "/api/v1/namespaces", JSON, &namespace).await.0, 201);
         assert_eq!(scene.apply("512Mi", false).await.0, 201);
         scene.rolled_out().await;
         scene
@@ -73,7 +73,7 @@ impl Scene {
         let manifest = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": self.service.name, "namespace": self.service.namespace},
             "spec": {"replicas": 4, "selector": { "matchLabels": labels }, "template": {"metadata": { "labels": labels }, "spec": {"containers": [container]}}}});
         let path = self.path("/apis/apps/v1", &format!("deployments/{}?fieldManager=helm&force={force}", self.service.name));
-        ask(&self.admin, "PATCH", &path, APPLY, &manifest).await
+        send_request(&self.admin, "PATCH", &path, APPLY, &manifest).await
     }
 
     async fn deployment(&self) -> Value {
@@ -122,12 +122,12 @@ impl Scene {
                 answer => return answer.unwrap(),
             }
         }
-        panic!("{entry}: the object changes all the time")
+        panic!("{entry}: the object kept changing")
     }
 
     async fn end(self) {
         if self.simulated.is_none() {
-            ask(&self.admin, "DELETE", &format!("/api/v1/namespaces/{}", self.service.namespace), JSON, &Value::Null).await;
+            send_request(&self.admin, "DELETE", &format!("/api/v1/namespaces/{}", self.service.namespace), JSON, &Value::Null).await;
         }
     }
 }
@@ -143,7 +143,7 @@ async fn client_of(kubeconfig: &str, token: Option<String>) -> kube::Client {
     kube::Client::try_from(config).unwrap()
 }
 
-async fn ask(client: &kube::Client, method: &str, path: &str, content_type: &str, body: &Value) -> (u16, Value) {
+async fn send_request(client: &kube::Client, method: &str, path: &str, content_type: &str, body: &Value) -> (u16, Value) {
     let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
     let request = Request::builder().method(method).uri(path).header("content-type", content_type).body(body.into()).unwrap();
     let response = client.send(request).await.unwrap();
@@ -156,7 +156,7 @@ fn memory_limit(mebibytes: u64) -> Remediation {
     Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: mebibytes << 20 }
 }
 
-async fn a_fence_is_in_the_way_of_no_later_act(scene: &Scene) {
+async fn fence_allows_later_actions(scene: &Fixture) {
     let (executor, restart) = (scene.executor(), scene.work(Remediation::RolloutRestart));
     let before = executor.prepare(&restart).await.unwrap();
     executor.fence(&restart, FencingToken(5)).await.unwrap();
@@ -169,7 +169,7 @@ async fn a_fence_is_in_the_way_of_no_later_act(scene: &Scene) {
     assert!(stamp::read(&rolled_out, "kubernetes.io/change-cause").unwrap().ends_with("(act-2)"), "{rolled_out}");
 }
 
-async fn people_keep_their_tools(scene: &Scene) {
+async fn helm_and_kubectl_still_work(scene: &Fixture) {
     let limit = |deployment: &Value| deployment.pointer("/spec/template/spec/containers/0/resources/limits/memory").cloned().unwrap();
     scene.act("act-1", 11, &scene.work(memory_limit(768))).await;
     let made = scene.rolled_out().await;
@@ -190,7 +190,7 @@ async fn people_keep_their_tools(scene: &Scene) {
     // This is the request of `kubectl rollout undo`: it restores the template and the annotations of the previous revision, including the
     // token.
     let sets = scene.path("/apis/apps/v1", "replicasets");
-    let (_, sets) = ask(&scene.admin, "GET", &sets, JSON, &Value::Null).await;
+    let (_, sets) = send_request(&scene.admin, "GET", &sets, JSON, &Value::Null).await;
     let older = |set: &&Value| set.pointer("/spec/template/spec/containers/0/resources/limits/memory") == Some(&json!("768Mi"));
     let older = sets["items"].as_array().unwrap().iter().find(older).unwrap();
     let (mut template, annotations) = (older["spec"]["template"].clone(), &older["metadata"]["annotations"]);
@@ -198,29 +198,29 @@ async fn people_keep_their_tools(scene: &Scene) {
     let undo = json!([{"op": "replace", "path": "/spec/template", "value": template},
         {"op": "replace", "path": "/metadata/annotations", "value": annotations}]);
     let path = scene.path("/apis/apps/v1", &format!("deployments/{}", scene.service.name));
-    let (code, undone) = ask(&scene.admin, "PATCH", &path, "application/json-patch+json", &undo).await;
+    let (code, undone) = send_request(&scene.admin, "PATCH", &path, "application/json-patch+json", &undo).await;
     assert_eq!(code, 200, "{undone}");
-    assert!(!rollout::is_pickets(&undone), "it bears an old stamp");
+    assert!(!rollout::is_by_picket(&undone), "it has an old stamp");
     scene.rolled_out().await;
     scene.act("act-4", 14, &scene.work(Remediation::RolloutRestart)).await;
 }
 
-async fn an_event_tells_what_was_done(scene: &Scene) {
+async fn action_creates_event(scene: &Fixture) {
     scene.act("act-1", 21, &scene.work(Remediation::Scale { replicas: 5, from: 4 })).await;
-    let (_, events) = ask(&scene.admin, "GET", &scene.path("/api/v1", "events"), JSON, &Value::Null).await;
-    let told = events["items"].as_array().unwrap().iter().find(|event| event["reason"] == "PicketActed").unwrap();
-    assert!(told["message"].as_str().unwrap().ends_with("from 4 to 5 replicas (act-1)"), "{told}");
-    assert_eq!(told["involvedObject"]["name"], "cart");
+    let (_, events) = send_request(&scene.admin, "GET", &scene.path("/api/v1", "events"), JSON, &Value::Null).await;
+    let recorded = events["items"].as_array().unwrap().iter().find(|event| event["reason"] == "PicketActed").unwrap();
+    assert!(recorded["message"].as_str().unwrap().ends_with("from 4 to 5 replicas (act-1)"), "{recorded}");
+    assert_eq!(recorded["involvedObject"]["name"], "cart");
 }
 
 /// The server accepts these changes but would start no pods for them.
-async fn what_would_bring_no_pod_is_refused(scene: &Scene) {
+async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
     let refused = async |remediation: Remediation, wanted: &str| {
         let answer = scene.executor().prepare(&scene.work(remediation)).await;
         assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(wanted)), "{wanted}: {answer:?}");
     };
     let range = json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "team"}, "spec": {"limits": [{"type": "Container", "max": {"memory": "600Mi"}}]}});
-    assert_eq!(ask(&scene.admin, "POST", &scene.path("/api/v1", "limitranges"), JSON, &range).await.0, 201);
+    assert_eq!(send_request(&scene.admin, "POST", &scene.path("/api/v1", "limitranges"), JSON, &range).await.0, 201);
     refused(memory_limit(700), "at most 600Mi").await;
     let at = Kind::Deployment.named(&scene.service.namespace, &scene.service.name);
     let admin = ApiObjects::new(scene.admin.clone(), TIMEOUT_MS);
@@ -241,13 +241,13 @@ macro_rules! scenes {
         $(mod $scene {
             #[tokio::test]
             async fn in_a_simulated_cluster() {
-                super::$scene(&super::Scene::simulated().await).await;
+                super::$scene(&super::Fixture::simulated().await).await;
             }
 
             #[tokio::test]
             async fn in_a_real_cluster() {
                 let Ok(kubeconfig) = std::env::var(super::VARIABLE) else { return };
-                let scene = super::Scene::real(&kubeconfig, &stringify!($scene).replace('_', "-")).await;
+                let scene = super::Fixture::real(&kubeconfig, &stringify!($scene).replace('_', "-")).await;
                 super::$scene(&scene).await;
                 scene.end().await;
             }
@@ -255,4 +255,4 @@ macro_rules! scenes {
     };
 }
 
-scenes!(a_fence_is_in_the_way_of_no_later_act, people_keep_their_tools, an_event_tells_what_was_done, what_would_bring_no_pod_is_refused);
+scenes!(fence_allows_later_actions, helm_and_kubectl_still_work, action_creates_event, refuses_rollouts_that_would_hang);

@@ -46,7 +46,7 @@ impl Namespace {
             let pod = Pod::read(&object);
             return self.pods.insert(name, pod.clone()) != Some(pod);
         }
-        let object = without_the_rest(kind, object);
+        let object = strip_unneeded(kind, object);
         let objects = self.objects.entry(kind).or_default();
         if objects.get(&name) == Some(&object) {
             return false;
@@ -56,7 +56,7 @@ impl Namespace {
     }
 
     /// Removes the objects of a kind that are not wanted. Returns whether there were any.
-    pub fn keep(&mut self, kind: Kind, is_wanted: impl Fn(&str) -> bool) -> bool {
+    pub fn retain(&mut self, kind: Kind, is_wanted: impl Fn(&str) -> bool) -> bool {
         if kind == Kind::Pod {
             let before = self.pods.len();
             self.pods.retain(|name, _| is_wanted(name));
@@ -109,7 +109,7 @@ fn controller(object: &Value, kind: Kind) -> Option<&str> {
 }
 
 /// Removes all fields that facts do not need, because a cluster has tens of thousands of objects.
-fn without_the_rest(kind: Kind, mut object: Value) -> Value {
+fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
     let keep = |object: &mut Value, pointer: &str, wanted: &[&str]| {
         if let Some(Value::Object(fields)) = object.pointer_mut(pointer) {
             fields.retain(|name, _| wanted.contains(&name.as_str()));
@@ -119,7 +119,7 @@ fn without_the_rest(kind: Kind, mut object: Value) -> Value {
         Kind::ReplicaSet => {
             // A digest is enough to compare revisions. The templates would take more memory than all other objects.
             let template =
-                object.pointer("/spec/template").map(|template| Digest::of(revisions::substance(template).to_string().as_bytes()));
+                object.pointer("/spec/template").map(|template| Digest::of(revisions::normalize(template).to_string().as_bytes()));
             keep(&mut object, "", &["metadata"]);
             if let Some(Digest(template)) = template {
                 object["spec"] = json!({ "template": template });
@@ -139,7 +139,7 @@ fn without_the_rest(kind: Kind, mut object: Value) -> Value {
                 annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
             }
             if let Some(Value::Array(entries)) = object.pointer_mut("/metadata/managedFields") {
-                *entries = entries.iter().filter_map(what_is_asked_for).collect();
+                *entries = entries.iter().filter_map(reduce_managed_fields).collect();
             }
             if let Some(Value::Object(status)) = object.get_mut("status") {
                 status.remove("conditions");
@@ -161,7 +161,7 @@ fn without_the_rest(kind: Kind, mut object: Value) -> Value {
 }
 
 /// Returns the manager and the time of an entry that covers the replicas or the template, or `None` for other entries.
-fn what_is_asked_for(entry: &Value) -> Option<Value> {
+fn reduce_managed_fields(entry: &Value) -> Option<Value> {
     let owned = entry.pointer("/fieldsV1/f:spec").and_then(Value::as_object)?;
     let asked: Map<String, Value> =
         owned.keys().filter(|name| ["f:replicas", "f:template"].contains(&name.as_str())).map(|name| (name.clone(), json!({}))).collect();

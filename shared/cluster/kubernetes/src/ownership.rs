@@ -12,33 +12,33 @@ use picket_core::ports::PortError;
 use serde_json::{Map, Value, json};
 
 /// The maximum number of attempts if a controller updates the object's status at the same time.
-const TRIES: usize = 3;
+const ATTEMPTS_MAX: usize = 3;
 /// The prefix of the annotations that Picket keeps.
 const OWN: &str = "f:picket.dev/";
 
 /// Gives up the ownership of the fields that were just written. Returns the current object.
 ///
 /// This changes no field, so it is not part of the action. It may read the object again, and the action has landed even if this fails.
-pub(super) async fn give_up<O: Objects>(objects: &O, at: &ObjectRef, made: Value) -> Value {
+pub(super) async fn release<O: Objects>(objects: &O, at: &ObjectRef, made: Value) -> Value {
     if at.kind == Kind::NetworkPolicy.as_str() {
         return made; // Picket owns the whole object.
     }
-    let mut standing = made;
-    for _ in 0..TRIES {
-        let Some(patch) = without_ownership(&standing) else { return standing };
+    let mut existing = made;
+    for _ in 0..ATTEMPTS_MAX {
+        let Some(patch) = without_ownership(&existing) else { return existing };
         match objects.patch(at, &patch, Mode::Commit).await {
             Ok(object) => return object,
             Err(PortError::Conflict { .. }) => match objects.get(at).await {
-                Ok(object) => standing = object,
-                Err(_) => return standing,
+                Ok(object) => existing = object,
+                Err(_) => return existing,
             },
             Err(error) => {
-                tracing::debug!(%error, "picket still owns the fields that it has written");
-                return standing;
+                tracing::debug!(%error, "cannot release ownership of the written fields");
+                return existing;
             }
         }
     }
-    standing
+    existing
 }
 
 /// Returns the patch after which Picket owns only its annotations, or `None` if Picket owns nothing else.
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_its_own_annotations_stay_pickets() {
+    fn keeps_only_own_annotations() {
         let others = json!({"manager": "helm", "operation": "Apply", "fieldsV1": {"f:spec": {"f:replicas": {}}}});
         let pickets = |fields: Value| json!({"manager": "picket", "operation": "Update", "fieldsV1": fields});
         let object = |fields: Value| json!({"metadata": {"resourceVersion": "7", "managedFields": [others, pickets(fields)]}});

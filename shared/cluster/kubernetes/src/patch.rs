@@ -12,7 +12,7 @@ pub(super) fn step(key: &str) -> String {
 }
 
 /// Returns the object's current values at these pointers.
-pub(super) fn standing<'a>(object: &Value, pointers: impl IntoIterator<Item = &'a String>) -> Fields {
+pub(super) fn values_at<'a>(object: &Value, pointers: impl IntoIterator<Item = &'a String>) -> Fields {
     pointers.into_iter().map(|pointer| (pointer.clone(), object.pointer(pointer).cloned().unwrap_or(Value::Null))).collect()
 }
 
@@ -23,7 +23,7 @@ pub(super) fn standing<'a>(object: &Value, pointers: impl IntoIterator<Item = &'
 pub(super) fn with(object: &Value, fields: &Fields) -> Result<Value, String> {
     let mut object = object.clone();
     for (pointer, value) in fields {
-        set(&mut object, pointer, value).ok_or_else(|| format!("{pointer} leads nowhere"))?;
+        set(&mut object, pointer, value).ok_or_else(|| format!("{pointer} is not a valid path in the object"))?;
     }
     Ok(object)
 }
@@ -106,7 +106,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_patch_leads_exactly_from_one_to_the_other() {
+    fn merge_patch_round_trips() {
         let from = json!({"a": {"x": 1, "y": [1, {"z": 2}]}, "b": "old", "gone": {"k": 1}});
         let to = json!({"a": {"x": 1, "y": [1, {"z": 3}]}, "b": {"now": "a map"}, "new": true});
         let patch = merge_patch(&from, &to);
@@ -114,11 +114,11 @@ mod tests {
         merge(&mut made, &patch);
         assert_eq!(made, to);
         assert_eq!(merge_patch(&to, &to), json!({}));
-        assert!(patch["a"].get("x").is_none(), "what stays is not in it");
+        assert!(patch["a"].get("x").is_none(), "unchanged fields are omitted");
     }
 
     #[test]
-    fn fields_are_set_made_and_removed() {
+    fn sets_creates_and_removes_fields() {
         let object = json!({"spec": {"list": [{"name": "a"}]}});
         let fields = Fields::from([
             ("/metadata/annotations/a.b~1c".to_owned(), json!("v")),
@@ -127,7 +127,7 @@ mod tests {
         ]);
         let made = with(&object, &fields).unwrap();
         assert_eq!(made, json!({"metadata": {"annotations": {"a.b/c": "v"}}, "spec": {"list": [{"limits": {"memory": "1Gi"}}]}}));
-        assert_eq!(standing(&made, fields.keys())["/spec/list/0/name"], Value::Null);
+        assert_eq!(values_at(&made, fields.keys())["/spec/list/0/name"], Value::Null);
         assert!(with(&object, &Fields::from([("/spec/list/5/x".to_owned(), json!(1))])).is_err());
     }
 }

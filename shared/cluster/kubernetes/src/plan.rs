@@ -2,7 +2,7 @@
 //! [M3].
 
 use super::objects::Kind;
-use super::patch::{Fields, standing};
+use super::patch::{Fields, values_at};
 use super::{generation, revisions, stamp};
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::ids::EntryId;
@@ -62,7 +62,7 @@ pub(super) fn target(action: &Action) -> ObjectRef {
 }
 
 /// Removes fields that no action depends on, and the data of secrets, which must not be stored in a journal.
-pub(super) fn tidied(at: &ObjectRef, mut object: Value) -> Value {
+pub(super) fn strip_unneeded(at: &ObjectRef, mut object: Value) -> Value {
     if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
         metadata.remove("managedFields");
         if at.kind == Kind::Secret.as_str()
@@ -81,7 +81,7 @@ pub(super) fn tidied(at: &ObjectRef, mut object: Value) -> Value {
 }
 
 /// Returns the reason why Picket must not change this object, if there is one.
-pub(super) fn hands_off(object: &Value) -> Option<&'static str> {
+pub(super) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
     let metadata = object.get("metadata")?;
     if metadata.get("deletionTimestamp").is_some_and(|t| !t.is_null()) {
         return Some("it is being deleted");
@@ -96,12 +96,12 @@ pub(super) fn hands_off(object: &Value) -> Option<&'static str> {
 /// Returns a message if the object does not allow the work.
 pub(super) fn fields(work: &Work, reading: &Reading, entry: &EntryId, now: Timestamp) -> Result<Fields, String> {
     match work {
-        Work::Do { action } => forward(&action.remediation, reading, entry, now),
-        Work::Undo { action, receipt } => backward(action, reading, receipt),
+        Work::Do { action } => action_fields(&action.remediation, reading, entry, now),
+        Work::Undo { action, receipt } => undo_fields(action, reading, receipt),
     }
 }
 
-fn forward(remediation: &Remediation, reading: &Reading, entry: &EntryId, now: Timestamp) -> Result<Fields, String> {
+fn action_fields(remediation: &Remediation, reading: &Reading, entry: &EntryId, now: Timestamp) -> Result<Fields, String> {
     if matches!(remediation, Remediation::Quarantine) {
         let labels = reading.pod_labels.as_ref().ok_or("the labels of the workload's pods are not known")?;
         return Ok(Fields::from([("/spec".to_owned(), quarantine::closed_spec(labels))]));
@@ -114,16 +114,16 @@ fn forward(remediation: &Remediation, reading: &Reading, entry: &EntryId, now: T
             Fields::from([("/spec/template".to_owned(), template)])
         }
         Remediation::Scale { replicas, from } => {
-            let standing = target.pointer("/spec/replicas").and_then(Value::as_u64).unwrap_or(1);
+            let existing = target.pointer("/spec/replicas").and_then(Value::as_u64).unwrap_or(1);
             // The limits were checked for an increase or a decrease. If the current number reverses the direction, this is a different
             // action.
-            if (replicas > from) != (u64::from(*replicas) > standing) {
-                return Err(format!("it has {standing} replicas, not {from} as when this was proposed"));
+            if (replicas > from) != (u64::from(*replicas) > existing) {
+                return Err(format!("it has {existing} replicas, not {from} as when this was proposed"));
             }
             let mut fields = Fields::from([("/spec/replicas".to_owned(), json!(replicas))]);
             // The annotation with the previous number of replicas exists only while the workload is scaled to zero.
-            if (*replicas == 0) != (standing == 0) {
-                let before_zero = if standing > 0 { json!(standing.to_string()) } else { Value::Null };
+            if (*replicas == 0) != (existing == 0) {
+                let before_zero = if existing > 0 { json!(existing.to_string()) } else { Value::Null };
                 fields.insert(stamp::annotation(stamp::REPLICAS_BEFORE_ZERO), before_zero);
             }
             fields
@@ -131,7 +131,7 @@ fn forward(remediation: &Remediation, reading: &Reading, entry: &EntryId, now: T
         Remediation::SetMemoryLimit { limit_bytes: bytes, .. } | Remediation::SetResources { memory_bytes: bytes, .. }
             if *bytes < MEMORY_MIN_BYTES =>
         {
-            return Err(format!("no container starts in {bytes} bytes"));
+            return Err(format!("{bytes} bytes is too little memory to start a container"));
         }
         Remediation::SetMemoryLimit { container, limit_bytes } => {
             let at = container_path(target, container)?;
@@ -149,9 +149,9 @@ fn forward(remediation: &Remediation, reading: &Reading, entry: &EntryId, now: T
         }
         Remediation::ExpandVolume { size_bytes, .. } => {
             let pointer = "/spec/resources/requests/storage";
-            let standing = target.pointer(pointer).and_then(Value::as_str).and_then(quantity::parse);
-            if standing.is_none_or(|standing| standing >= *size_bytes as f64) {
-                return Err(format!("it asks for {} already", target.pointer(pointer).unwrap_or(&Value::Null)));
+            let existing = target.pointer(pointer).and_then(Value::as_str).and_then(quantity::parse);
+            if existing.is_none_or(|existing| existing >= *size_bytes as f64) {
+                return Err(format!("it already requests {}", target.pointer(pointer).unwrap_or(&Value::Null)));
             }
             Fields::from([(pointer.to_owned(), json!(quantity::bytes(*size_bytes)))])
         }
@@ -159,9 +159,9 @@ fn forward(remediation: &Remediation, reading: &Reading, entry: &EntryId, now: T
             Fields::from([(stamp::annotation(ISSUE_TEMPORARY), json!("true")), (stamp::annotation(RENEW_REQUESTED), json!(entry.as_str()))])
         }
         Remediation::SetReplicaBounds { min, max, from_max, .. } => {
-            let standing = target.pointer("/spec/maxReplicas").and_then(Value::as_u64).unwrap_or(0);
-            if standing != u64::from(*from_max) {
-                return Err(format!("it may choose up to {standing} replicas, not {from_max} as when this was proposed"));
+            let existing = target.pointer("/spec/maxReplicas").and_then(Value::as_u64).unwrap_or(0);
+            if existing != u64::from(*from_max) {
+                return Err(format!("its maximum is {existing} replicas, not {from_max} as when this was proposed"));
             }
             Fields::from([("/spec/minReplicas".to_owned(), json!(min)), ("/spec/maxReplicas".to_owned(), json!(max))])
         }
@@ -170,22 +170,22 @@ fn forward(remediation: &Remediation, reading: &Reading, entry: &EntryId, now: T
 }
 
 /// Returns the fields of an undo. The current object must still have the parent's stamp and every field that the parent wrote [M5].
-fn backward(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<Fields, String> {
+fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<Fields, String> {
     if action.kind().reversibility() == Reversibility::None {
-        return Err(format!("{} cannot be taken back", action.kind()));
+        return Err(format!("{} cannot be undone", action.kind()));
     }
     if receipt.object != target(action) {
-        return Err("the receipt is of another object".to_owned());
+        return Err("the receipt belongs to another object".to_owned());
     }
-    let target = reading.target.as_ref().ok_or("it does not exist any more")?;
+    let target = reading.target.as_ref().ok_or("it no longer exists")?;
     let stamp = stamp::annotation(stamp::ACTION_ID);
     if receipt.after.get(&stamp).is_none_or(Value::is_null) {
-        return Err("the receipt bears no stamp".to_owned());
+        return Err("the receipt has no action id".to_owned());
     }
-    for (pointer, value) in standing(target, receipt.after.keys()) {
+    for (pointer, value) in values_at(target, receipt.after.keys()) {
         if receipt.after[&pointer] != value {
             return Err(format!(
-                "{pointer} was changed since by somebody else: it is {value}, the act had left {}",
+                "{pointer} has since been changed by another client: it is {value}, but the action set {}",
                 receipt.after[&pointer]
             ));
         }
@@ -204,7 +204,7 @@ pub(super) fn is_volatile(pointer: &str) -> bool {
     pointer == restarted_at() || pointer == stamp::annotation(RENEW_REQUESTED)
 }
 
-/// Returns whether the object has had no change of substance since `before`, and therefore no write of Picket.
+/// Returns whether the object's content is the same as in `before`, which proves that Picket's write has not landed.
 ///
 /// Every action on an object with a generation changes its spec and increases the generation, which never decreases. Other objects (a
 /// volume claim, an autoscaler, a secret) are compared as a whole, except for status, version and fence.
@@ -214,14 +214,14 @@ pub(super) fn unchanged_since(at: &ObjectRef, before: &Value, current: &Value) -
         return false;
     }
     if generation::counts_specs(at) {
-        let substance = generation::of_substance(before);
-        return substance.is_some() && substance == generation::of_substance(current);
+        let last_change = generation::last_content_change(before);
+        return last_change.is_some() && last_change == generation::last_content_change(current);
     }
-    substance(at, before) == substance(at, current)
+    comparable_content(at, before) == comparable_content(at, current)
 }
 
-fn substance(at: &ObjectRef, object: &Value) -> Value {
-    let mut object = tidied(at, object.clone());
+fn comparable_content(at: &ObjectRef, object: &Value) -> Value {
+    let mut object = strip_unneeded(at, object.clone());
     if let Value::Object(map) = &mut object {
         map.remove("status");
     }
@@ -270,7 +270,7 @@ mod tests {
 
     fn plan(remediation: &Remediation) -> Result<Fields, String> {
         let reading = Reading { target: Some(deployment()), ..Reading::default() };
-        forward(remediation, &reading, &"act-1".into(), Timestamp(1_700_000_000_000))
+        action_fields(remediation, &reading, &"act-1".into(), Timestamp(1_700_000_000_000))
     }
 
     #[test]
@@ -281,14 +281,14 @@ mod tests {
         assert_eq!(fields["/spec/template/spec/initContainers/0/resources/limits/memory"], json!("1Gi"), "a native sidecar");
         for limit_bytes in [0, 500, 1 << 20] {
             assert!(
-                plan(&Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes }).unwrap_err().contains("no container starts")
+                plan(&Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes }).unwrap_err().contains("too little memory")
             );
         }
         assert!(plan(&Remediation::SetMemoryLimit { container: "missing".into(), limit_bytes: 1 << 30 }).is_err());
     }
 
     #[test]
-    fn a_restart_bears_the_event_time() {
+    fn restart_uses_event_time() {
         let fields = plan(&Remediation::RolloutRestart).unwrap();
         let (pointer, value) = fields.first_key_value().unwrap();
         assert_eq!(pointer, "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt");
@@ -296,13 +296,13 @@ mod tests {
     }
 
     #[test]
-    fn scaling_the_other_way_round_is_another_act() {
+    fn rejects_reversed_scaling_direction() {
         assert!(plan(&Remediation::Scale { replicas: 5, from: 3 }).is_ok());
-        assert!(plan(&Remediation::Scale { replicas: 2, from: 1 }).is_err(), "meant as more, would be less");
+        assert!(plan(&Remediation::Scale { replicas: 2, from: 1 }).is_err(), "a scale-up would become a scale-down");
     }
 
     #[test]
-    fn only_substance_counts_as_a_change() {
+    fn ignores_status_version_and_fence_changes() {
         let at = Kind::Deployment.named("shop", "cart");
         let mut current = deployment();
         current["metadata"]["resourceVersion"] = json!("12");
@@ -320,10 +320,10 @@ mod tests {
     }
 
     #[test]
-    fn a_secrets_data_is_kept_out_of_the_journal() {
+    fn strips_secret_data() {
         let at = Kind::Secret.named("shop", "tls");
         let secret =
             json!({"metadata": {"annotations": {LAST_APPLIED: "the key"}, "managedFields": []}, "data": {"tls.key": "a2V5"}, "type": "t"});
-        assert_eq!(tidied(&at, secret), json!({"metadata": {"annotations": {}}, "type": "t"}));
+        assert_eq!(strip_unneeded(&at, secret), json!({"metadata": {"annotations": {}}, "type": "t"}));
     }
 }

@@ -4,7 +4,7 @@
 //! rollout hangs. The executor therefore checks this before the claim (Kubernetes documentation, "Resource Quotas", "Deployments: Max
 //! Unavailable, Max Surge").
 
-use super::footprint::{Amounts, list, of_one_pod};
+use super::footprint::{Amounts, list, pod_resources};
 use super::strategy::max_unavailable;
 use picket_core::quantity;
 use serde_json::Value;
@@ -27,15 +27,15 @@ const ROUNDING: f64 = 1e-6;
 /// Returns how much more of each resource the Deployment needs `after` the change than `before`, during the rollout or at its end.
 /// Resources without an increase are left out.
 pub(super) fn added(before: &Value, after: &Value) -> Amounts {
-    let standing = of_one_pod(before);
+    let existing = pod_resources(before);
     // A rollout that must not remove an old pod first starts with an additional new one.
     let replaces = before.pointer("/spec/template") != after.pointer("/spec/template") && replicas(after) > 0.0;
     let beside = replaces && max_unavailable(after).unwrap_or(0) == 0;
     let more = |(name, one): (&'static str, f64)| {
-        let in_the_end = one * replicas(after) - standing[name] * replicas(before);
+        let in_the_end = one * replicas(after) - existing[name] * replicas(before);
         (name, if beside { in_the_end.max(one) } else { in_the_end })
     };
-    of_one_pod(after).into_iter().map(more).filter(|(_, amount)| *amount > 0.0).collect()
+    pod_resources(after).into_iter().map(more).filter(|(_, amount)| *amount > 0.0).collect()
 }
 
 fn replicas(deployment: &Value) -> f64 {
@@ -49,7 +49,7 @@ fn containers(deployment: &Value) -> impl Iterator<Item = &Value> {
 
 /// Returns the reason why the quotas have no room for the change to `after`, or `None` if they have.
 pub(super) fn exceeded(quotas: &[Value], after: &Value, added: &Amounts) -> Option<String> {
-    quotas.iter().filter(|quota| is_about(quota, after)).find_map(|quota| {
+    quotas.iter().filter(|quota| applies_to(quota, after)).find_map(|quota| {
         let hard = quota.pointer("/spec/hard").and_then(Value::as_object)?;
         hard.iter().find_map(|(key, hard)| {
             let (_, name) = COUNTED.iter().find(|(known, _)| known == key)?;
@@ -57,7 +57,7 @@ pub(super) fn exceeded(quotas: &[Value], after: &Value, added: &Amounts) -> Opti
             // If the controller has not reported the usage yet, assume that the quota is used up.
             let used = quota.pointer("/status/used").and_then(|used| quantity::of(used.get(key)?)).unwrap_or(hard);
             let name = quota["metadata"]["name"].as_str().unwrap_or("without a name");
-            let why = || format!("ResourceQuota {name} allows {hard} of {key}, {used} are used, and the act adds {more}");
+            let why = || format!("ResourceQuota {name} allows {hard} of {key}, {used} are used, and the action adds {more}");
             (used + more > hard + ROUNDING).then(why)
         })
     })
@@ -65,7 +65,7 @@ pub(super) fn exceeded(quotas: &[Value], after: &Value, added: &Amounts) -> Opti
 
 /// Returns whether the quota applies to the Deployment's pods. Quotas for priority classes are left to the server, because the priority is
 /// not known here.
-fn is_about(quota: &Value, deployment: &Value) -> bool {
+fn applies_to(quota: &Value, deployment: &Value) -> bool {
     let resources = containers(deployment).filter_map(|container| container.get("resources"));
     let best_effort = resources.into_iter().all(|r| ["requests", "limits"].iter().all(|list| r.get(list).is_none_or(is_empty)));
     let scopes = quota.pointer("/spec/scopes").and_then(Value::as_array).into_iter().flatten();
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_act_adds_is_counted_by_replicas() {
+    fn multiplies_increase_by_replicas() {
         let more = added(&deployment(3, "512Mi"), &deployment(5, "512Mi"));
         let gib = f64::from(1 << 30);
         let expected = [("limits.cpu", 2.0), ("limits.memory", gib), ("pods", 2.0), ("requests.cpu", 0.5), ("requests.memory", gib)];
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rollout_that_may_take_no_pod_down_needs_room_for_one_more() {
+    fn zero_max_unavailable_needs_one_extra_pod() {
         let of = |replicas: u32, strategy: Value| {
             let with = |memory: &str| {
                 let mut deployment = deployment(replicas, memory);
@@ -128,23 +128,23 @@ mod tests {
     }
 
     #[test]
-    fn the_first_quota_without_room_is_named() {
+    fn reports_first_exceeded_quota() {
         let after = deployment(5, "512Mi");
         let more = added(&deployment(3, "512Mi"), &after);
         let full = |hard: Value, used: Value| exceeded(&[quota(&json!({ "hard": hard }), &used)], &after, &more);
         assert_eq!(full(json!({"pods": 20, "limits.memory": "8Gi"}), json!({"pods": "18", "limits.memory": "7Gi"})), None);
-        let told = full(json!({"count/pods": "20"}), json!({"count/pods": "19"})).unwrap();
-        assert!(told.contains("ResourceQuota team allows 20 of count/pods"), "{told}");
+        let message = full(json!({"count/pods": "20"}), json!({"count/pods": "19"})).unwrap();
+        assert!(message.contains("ResourceQuota team allows 20 of count/pods"), "{message}");
         assert!(full(json!({"memory": "8Gi"}), json!({"memory": "7500Mi"})).is_some());
         assert!(full(json!({"cpu": "8"}), json!({})).is_some(), "not counted yet");
-        assert_eq!(full(json!({"services": "1", "limits.memory": "lots"}), json!({"services": "1"})), None, "nothing of the act's");
+        assert_eq!(full(json!({"services": "1", "limits.memory": "lots"}), json!({"services": "1"})), None, "unrelated and invalid limits are ignored");
         let exactly = [("requests.cpu", 0.2 + 0.1 - 0.1)].into();
         let hundreds = quota(&json!({"hard": {"cpu": "300m"}}), &json!({"cpu": "100m"}));
-        assert_eq!(exceeded(&[hundreds], &after, &exactly), None, "what fits exactly fits");
+        assert_eq!(exceeded(&[hundreds], &after, &exactly), None, "an exact fit is allowed");
     }
 
     #[test]
-    fn a_quota_counts_the_pods_of_its_scopes() {
+    fn respects_quota_scopes() {
         let bare = json!({"spec": {"replicas": 2, "template": {"spec": {"containers": [{"name": "cart"}]}}}});
         for (scopes, usual, best_effort) in [
             (json!(["NotTerminating"]), true, true),

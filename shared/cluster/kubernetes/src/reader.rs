@@ -25,7 +25,7 @@ pub struct Reader<O> {
     objects: O,
     protected: Protected,
     /// Namespaces that the credentials may read; empty for all.
-    places: Vec<String>,
+    allowed_namespaces: Vec<String>,
 }
 
 /// The facts and readings of one service.
@@ -38,15 +38,15 @@ impl<O: Objects> Reader<O> {
     /// Creates a reader for this cluster with the default names of protected workloads.
     #[must_use]
     pub fn new(cluster: ClusterName, objects: O) -> Self {
-        Self { cluster, objects, protected: Protected::default(), places: Vec::new() }
+        Self { cluster, objects, protected: Protected::default(), allowed_namespaces: Vec::new() }
     }
 
     pub(super) const fn cluster(&self) -> &ClusterName {
         &self.cluster
     }
 
-    pub(super) fn places(&self) -> &[String] {
-        &self.places
+    pub(super) fn allowed_namespaces(&self) -> &[String] {
+        &self.allowed_namespaces
     }
 
     pub(super) const fn objects(&self) -> &O {
@@ -55,14 +55,14 @@ impl<O: Objects> Reader<O> {
 
     /// Sets the names of protected workloads.
     #[must_use]
-    pub fn protecting(self, protected: Protected) -> Self {
+    pub fn with_protected(self, protected: Protected) -> Self {
         Self { protected, ..self }
     }
 
     /// Limits the reader to these namespaces; an empty list means all.
     #[must_use]
-    pub fn within(self, places: Vec<String>) -> Self {
-        Self { places, ..self }
+    pub fn within(self, allowed_namespaces: Vec<String>) -> Self {
+        Self { allowed_namespaces, ..self }
     }
 
     /// Returns the missing permissions, as `verb kind`, without which every action needs an approval (I13).
@@ -72,7 +72,7 @@ impl<O: Objects> Reader<O> {
     pub async fn missing_rights(&self) -> PortResult<Vec<String>> {
         let mut missing = Vec::new();
         for kind in guard::LISTED {
-            if guard::listed(&self.objects, kind).await?.is_none() {
+            if guard::try_list(&self.objects, kind).await?.is_none() {
                 missing.push(format!("list {}", kind.plural()));
             }
         }
@@ -83,12 +83,12 @@ impl<O: Objects> Reader<O> {
 impl<O: Objects> Reader<O> {
     /// Reads the workloads of one namespace, or of all accessible ones.
     pub(super) async fn namespaces(&self, namespace: Option<&str>) -> PortResult<BTreeMap<String, Namespace>> {
-        let places = match namespace {
-            None if !self.places.is_empty() => self.places.iter().map(|place| Some(place.as_str())).collect(),
+        let allowed_namespaces = match namespace {
+            None if !self.allowed_namespaces.is_empty() => self.allowed_namespaces.iter().map(|place| Some(place.as_str())).collect(),
             one_or_all => vec![one_or_all],
         };
         let mut namespaces: BTreeMap<String, Namespace> = BTreeMap::new();
-        for place in places {
+        for place in allowed_namespaces {
             for kind in Namespace::KINDS {
                 for object in self.objects.list(kind, place).await? {
                     let namespace = text(&object, "/metadata/namespace").unwrap_or_default().to_owned();
@@ -130,7 +130,7 @@ impl<O: Objects> ClusterReader for Reader<O> {
         };
         let deployments = self.objects.list(Kind::Deployment, Some(&at.namespace)).await?;
         let deployment = deployments.iter().find(|deployment| text(deployment, "/metadata/name") == Some(at.name.as_str()));
-        Ok(deployment.is_some_and(|deployment| delivered::bears(deployment, &receipt.after)))
+        Ok(deployment.is_some_and(|deployment| delivered::has_fields(deployment, &receipt.after)))
     }
 }
 
@@ -166,7 +166,7 @@ fn facts(deployment: &Value, pods: &[&Pod], reserved: &BTreeMap<EntryId, u32>) -
     let own: Vec<&Pod> = pods.iter().copied().filter(|pod| pod.is_live).collect();
     let ready = own.iter().filter(|pod| pod.is_ready).count() as u32;
     let entry =
-        stamp::read(deployment, stamp::ACTION_ID).filter(|_| rollout::is_in_progress(deployment) && rollout::is_pickets(deployment));
+        stamp::read(deployment, stamp::ACTION_ID).filter(|_| rollout::is_in_progress(deployment) && rollout::is_by_picket(deployment));
     let explained = entry.and_then(|entry| reserved.get(&EntryId::from(entry))).copied().unwrap_or(0);
     ServiceFacts {
         ready,
@@ -231,10 +231,10 @@ fn readings(deployment: &Value, sets: &[&Value]) -> Readings {
         cpu_request_cores: resource("/resources/requests/cpu"),
         replicas_desired: count(deployment, "/spec/replicas"),
         replicas_before_zero: replicas_before_zero(deployment).or_else(|| writers::replicas_before_zero(deployment)),
-        revision: revisions::in_force_and_before(deployment, sets),
-        last_writes: writers::with_pickets(deployment, last_writes(deployment, sets)),
+        revision: revisions::current_and_previous(deployment, sets),
+        last_writes: writers::with_own_writes(deployment, last_writes(deployment, sets)),
         container: main.and_then(|c| c["name"].as_str()).map(ToOwned::to_owned),
-        containers: containers::several(deployment),
+        containers: containers::readings_if_multiple(deployment),
         ..Readings::default()
     }
 }
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pods_and_figures_are_read() {
+    async fn reads_pods_and_resources() {
         let objects = InMemoryObjects::default();
         let uid = objects.put(deployment())["metadata"]["uid"].clone();
         for revision in [3, 5, 4] {
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reading_stays_small_whatever_stands_on_an_object() {
+    async fn caps_replicas_and_labels() {
         let objects = InMemoryObjects::default();
         let mut cart = deployment();
         cart["spec"]["replicas"] = json!(u32::MAX);
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_strictest_budget_over_its_pods_counts() {
+    async fn uses_strictest_disruption_budget() {
         let objects = InMemoryObjects::default();
         let mut cart = deployment();
         cart["spec"]["template"]["metadata"]["labels"] = json!({"app": "cart", "tier": "web"});
@@ -374,11 +374,11 @@ mod tests {
         assert_eq!(read(&objects).await.1.disruptions_allowed, Some(1));
         objects.put(json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "new", "namespace": "shop"},
             "spec": {"selector": {}}}));
-        assert_eq!(read(&objects).await.1.disruptions_allowed, Some(0), "over everything, and not counted yet");
+        assert_eq!(read(&objects).await.1.disruptions_allowed, Some(0), "the budget selects all pods and has no status yet");
     }
 
     #[tokio::test]
-    async fn what_it_had_before_picket_scaled_it_to_zero_is_read() {
+    async fn reads_replicas_before_scale_to_zero() {
         for (replicas, manager, before) in [(0, "picket", Some(3)), (0, "kubectl", None), (2, "picket", None)] {
             let objects = InMemoryObjects::default();
             let mut resting = deployment();
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_sets_its_replicas_is_read() {
+    async fn reads_autoscaler() {
         let objects = InMemoryObjects::default();
         objects.put(deployment());
         for (name, workload) in [("other", "pay"), ("cart-scaler", "cart")] {
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_rollout_is_pickets_only_at_the_stamped_generation() {
+    async fn attributes_rollout_by_stamped_generation() {
         let objects = InMemoryObjects::default();
         objects.put(deployment());
         objects.put(pod("a", true));
@@ -423,7 +423,7 @@ mod tests {
         for (reserved, others) in [(&[("act-1", 2)][..], 0), (&[("act-1", 1)], 1), (&[("act-2", 2)], 2), (&[], 2)] {
             let (_, facts, _) = read_with(&objects, reserved).await;
             assert!(!facts.foreign_rollout);
-            assert_eq!(facts.disrupted_by_others, others, "{reserved:?}: what no reservation stands for, nobody else would count");
+            assert_eq!(facts.disrupted_by_others, others, "{reserved:?}: unreserved pods count as disrupted by others");
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Tests that `docs/kubernetes-api.md` contains every request that Picket sends to an API server, and that the shipped roles grant exactly
 //! these requests.
 
-use super::against_server::Simulated;
-use super::conformance::{self, World as _};
+use super::server_tests::SimulatedServer;
+use super::conformance::{self, TestCluster as _};
 use super::{FollowedReader, KubernetesReader};
 use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
@@ -22,7 +22,7 @@ const WATCH: &str = "?watch=true";
 
 /// A request, in the form of a row in the document.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Asked {
+struct ApiRequest {
     who: String,
     method: String,
     path: String,
@@ -30,9 +30,9 @@ struct Asked {
     body: String,
 }
 
-type Seen = Arc<Mutex<BTreeSet<Asked>>>;
+type RequestLog = Arc<Mutex<BTreeSet<ApiRequest>>>;
 
-impl Asked {
+impl ApiRequest {
     fn of(request: &Request) -> Self {
         let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let who = match header(AUTHORIZATION) {
@@ -95,12 +95,12 @@ fn pattern(path: &str) -> String {
 }
 
 /// Returns the rows of the document's table: account, method and path, content type.
-fn documented() -> BTreeSet<Asked> {
+fn documented() -> BTreeSet<ApiRequest> {
     let rows = DOCUMENT.lines().filter_map(|line| {
         let cells: Vec<_> = line.split('|').map(str::trim).collect();
         let (method, path) = cells.get(2)?.strip_prefix('`')?.strip_suffix('`')?.split_once(' ')?;
         let body = cells.get(3)?.trim_matches('`');
-        Some(Asked { who: (*cells.get(1)?).to_owned(), method: method.to_owned(), path: path.to_owned(), body: body.to_owned() })
+        Some(ApiRequest { who: (*cells.get(1)?).to_owned(), method: method.to_owned(), path: path.to_owned(), body: body.to_owned() })
     });
     rows.collect()
 }
@@ -126,18 +126,18 @@ fn granted() -> BTreeSet<(String, String)> {
 
 #[tokio::test]
 async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
-    let seen = Seen::default();
+    let seen = RequestLog::default();
     let note = seen.clone();
     let listen = move |router: axum::Router| {
         let note = note.clone();
         router.layer(from_fn(move |request: Request, next: Next| {
-            note.lock().unwrap().insert(Asked::of(&request));
+            note.lock().unwrap().insert(ApiRequest::of(&request));
             next.run(request)
         }))
     };
-    conformance::all(|| async { Simulated::empty().heard_by(listen.clone()) }).await;
-    let cluster = Simulated::empty().heard_by(listen.clone());
-    cluster.put_as_somebody_else(crashing_pod());
+    conformance::all(|| async { SimulatedServer::empty().with_layer(listen.clone()) }).await;
+    let cluster = SimulatedServer::empty().with_layer(listen.clone());
+    cluster.put_external(crashing_pod());
     let reader = FollowedReader::new(KubernetesReader::new("east".into(), cluster.objects("reads")));
     let target = ServiceId::new("east", "shop", "cart");
     reader.read(&BTreeMap::new(), &BTreeSet::from([target])).await.unwrap();
@@ -151,11 +151,11 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     };
     tokio::time::timeout(std::time::Duration::from_secs(30), all_watched).await.unwrap();
     let seen = seen.lock().unwrap().clone();
-    let rows = |asked: &BTreeSet<Asked>| {
+    let rows = |asked: &BTreeSet<ApiRequest>| {
         asked.iter().map(|a| format!("| {} | `{} {}` | `{}` |", a.who, a.method, a.path, a.body)).collect::<Vec<_>>().join("\n")
     };
     assert_eq!(seen, documented(), "the document's table must hold\n{}", rows(&seen));
-    assert_eq!(seen.iter().filter_map(Asked::rule).collect::<BTreeSet<_>>(), granted(), "what is asked, and what the roles grant");
+    assert_eq!(seen.iter().filter_map(ApiRequest::rule).collect::<BTreeSet<_>>(), granted(), "what is asked, and what the roles grant");
 }
 
 #[test]

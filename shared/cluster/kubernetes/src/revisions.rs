@@ -15,16 +15,16 @@ pub(super) fn number(object: &Value) -> Option<i64> {
 
 /// Returns the `ReplicaSet` of the current template.
 pub(super) fn newest<'a>(deployment: &Value, sets: &'a [Value]) -> Option<&'a Value> {
-    of_number(deployment, sets, number(deployment)?)
+    find_revision(deployment, sets, number(deployment)?)
 }
 
-fn of_number<'a>(deployment: &Value, sets: &'a [Value], revision: i64) -> Option<&'a Value> {
+fn find_revision<'a>(deployment: &Value, sets: &'a [Value], revision: i64) -> Option<&'a Value> {
     sets.iter().find(|set| reader::is_owned_by(set, deployment) && number(set) == Some(revision))
 }
 
 /// Returns the pod template of a revision without the controller's label.
 pub(super) fn template(deployment: &Value, sets: &[Value], revision: i64) -> Option<Value> {
-    let mut template = of_number(deployment, sets, revision)?.pointer("/spec/template")?.clone();
+    let mut template = find_revision(deployment, sets, revision)?.pointer("/spec/template")?.clone();
     if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
         labels.remove(TEMPLATE_HASH);
     }
@@ -33,21 +33,21 @@ pub(super) fn template(deployment: &Value, sets: &[Value], revision: i64) -> Opt
 
 /// Returns whether a rollback has replaced this revision with an older one. The older `ReplicaSet` was created earlier but has a higher
 /// revision number since the rollback.
-pub(super) fn was_left(sets: &[Value], deployment: &Value, revision: i64) -> bool {
+pub(super) fn was_rolled_back(sets: &[Value], deployment: &Value, revision: i64) -> bool {
     let created = |set: &Value| reader::text(set, "/metadata/creationTimestamp").map(ToOwned::to_owned);
-    let Some(made) = of_number(deployment, sets, revision).and_then(created) else { return false };
+    let Some(made) = find_revision(deployment, sets, revision).and_then(created) else { return false };
     let own = sets.iter().filter(|set| reader::is_owned_by(set, deployment));
     // The times are RFC 3339 in UTC with equal length, so they can be compared as text.
     own.filter(|set| number(set) > Some(revision)).filter_map(created).any(|other| other < made)
 }
 
-/// Returns whether two templates run the same, regardless of restarts.
-pub(super) fn runs_the_same(one: &Value, other: &Value) -> bool {
-    substance(one) == substance(other)
+/// Returns whether two templates are equal apart from restarts.
+pub(super) fn is_equivalent(one: &Value, other: &Value) -> bool {
+    normalize(one) == normalize(other)
 }
 
 /// Returns the template without the time of a restart, the controller's label and empty values.
-pub(super) fn substance(template: &Value) -> Value {
+pub(super) fn normalize(template: &Value) -> Value {
     let mut template = template.clone();
     for (pointer, key) in [("/metadata/annotations", RESTARTED_AT), ("/metadata/labels", TEMPLATE_HASH)] {
         if let Some(Value::Object(entries)) = template.pointer_mut(pointer) {
@@ -75,9 +75,9 @@ fn without_empty(value: Value) -> Value {
 
 /// Returns the current revision and the newest earlier one with a different template. A `ReplicaSet` without a stored template counts as
 /// different.
-pub(super) fn in_force_and_before(deployment: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
+pub(super) fn current_and_previous(deployment: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
     let current = number(deployment)?;
-    let template = |set: &Value| set.pointer("/spec/template").map(substance);
+    let template = |set: &Value| set.pointer("/spec/template").map(normalize);
     let running = sets.iter().find(|set| number(set) == Some(current)).and_then(|set| template(set));
     let others = sets.iter().filter(|set| running.is_none() || template(set) != running);
     Some((current, others.filter_map(|set| number(set)).filter(|revision| *revision < current).max()?))
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_that_was_rolled_back_from_is_known() {
+    fn detects_rolled_back_revision() {
         let owner = json!({"kind": "Deployment", "name": "cart", "uid": "u"});
         let deployment = json!({"metadata": {"name": "cart", "uid": "u", "annotations": { REVISION: "4" }}});
         let made = |revision: i64, day: u8| {
@@ -108,18 +108,18 @@ mod tests {
         };
         // Revision 3 was bad, and a rollback gave revision 2 the number 4.
         let sets = [made(1, 1), made(4, 2), made(3, 3)];
-        assert!(was_left(&sets, &deployment, 3));
-        assert!(!was_left(&sets, &deployment, 1) && !was_left(&sets, &deployment, 9));
+        assert!(was_rolled_back(&sets, &deployment, 3));
+        assert!(!was_rolled_back(&sets, &deployment, 1) && !was_rolled_back(&sets, &deployment, 9));
     }
 
     #[test]
-    fn a_restart_of_the_bad_release_is_not_gone_back_to() {
+    fn skips_restarts_of_current_release() {
         let deployment = json!({"metadata": {"annotations": { REVISION: "4" }}});
         let sets = [set(1, "cart:1", None), set(2, "cart:2", None), set(3, "cart:2", Some("monday")), set(4, "cart:2", Some("today"))];
         let sets: Vec<&Value> = sets.iter().collect();
-        assert_eq!(in_force_and_before(&deployment, &sets), Some((4, 1)));
-        assert_eq!(in_force_and_before(&deployment, &sets[1..]), None, "there is nothing else to go back to");
+        assert_eq!(current_and_previous(&deployment, &sets), Some((4, 1)));
+        assert_eq!(current_and_previous(&deployment, &sets[1..]), None, "there is nothing else to go back to");
         let bare: Vec<Value> = (2..5).map(|revision| json!({"metadata": {"annotations": { REVISION: revision.to_string() }}})).collect();
-        assert_eq!(in_force_and_before(&deployment, &bare.iter().collect::<Vec<_>>()), Some((4, 3)), "templates were not kept");
+        assert_eq!(current_and_previous(&deployment, &bare.iter().collect::<Vec<_>>()), Some((4, 3)), "templates were not kept");
     }
 }

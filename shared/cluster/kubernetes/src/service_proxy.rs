@@ -1,8 +1,8 @@
 //! Sends HTTP requests to a Service through the API server, so no other address must be reachable. The credentials need the permission
 //! `get` on `services/proxy`.
 
-use super::api::{ApiObjects, escaped};
-use super::error::{Call, Unanswered, port_error};
+use super::api::{ApiObjects, percent_encode};
+use super::error::{Call, RequestError, port_error};
 use axum::body::Body;
 use axum::http::Request;
 use picket_core::ports::{PortError, PortResult};
@@ -62,7 +62,7 @@ impl ApiObjects {
     ///
     /// # Errors
     /// Returns an error if the API server refuses the request or cannot reach the Service, or if the body is longer than `bytes_max`.
-    pub async fn ask_service(
+    pub async fn get_from_service(
         &self,
         at: &ServiceAddress,
         path: &str,
@@ -71,18 +71,18 @@ impl ApiObjects {
     ) -> PortResult<(u16, Vec<u8>)> {
         let ServiceAddress { namespace, name, port, path: prefix } = at;
         let what = format!("Service {namespace}/{name}");
-        let query: Vec<_> = parameters.iter().map(|(name, value)| format!("{name}={}", escaped(value))).collect();
+        let query: Vec<_> = parameters.iter().map(|(name, value)| format!("{name}={}", percent_encode(value))).collect();
         let path = format!("/api/v1/namespaces/{namespace}/services/{name}:{port}/proxy{prefix}{path}?{}", query.join("&"));
         let request = Request::get(&path).header("accept", "application/json").body(Vec::new());
         let request = request.map_err(|error| PortError::Refused { what: what.clone(), why: error.to_string() })?;
-        let answer = self.in_time(request, |client, request| async move {
+        let answer = self.send_with_deadline(request, |client, request| async move {
             let response = client.send(request.map(kube::client::Body::from)).await?;
             let status = response.status().as_u16();
             let body = axum::body::to_bytes(Body::new(response.into_body()), bytes_max).await;
             let body = body
-                .map_err(|error| Unanswered::Unknown(format!("its answer cannot be read, or is longer than {bytes_max} bytes: {error}")))?;
+                .map_err(|error| RequestError::Unknown(format!("its response cannot be read, or is longer than {bytes_max} bytes: {error}")))?;
             match refusal_of_api_server(status, &body) {
-                Some(message) => Err(Unanswered::Status { code: status, message }),
+                Some(message) => Err(RequestError::Status { code: status, message }),
                 None => Ok((status, body.to_vec())),
             }
         });
@@ -103,7 +103,7 @@ mod tests {
     use axum::http::{StatusCode, Uri};
 
     #[test]
-    fn addresses_are_written_as_they_are_read() {
+    fn addresses_round_trip() {
         for text in ["kubernetes://monitoring/prometheus-operated:9090", "kubernetes://monitoring/vm:http/select/0/prometheus"] {
             assert_eq!(ServiceAddress::read(text).unwrap().unwrap().to_string(), text);
         }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_service_answers_for_itself_and_the_api_server_too() {
+    async fn distinguishes_service_and_api_server_errors() {
         let service = async |uri: Uri| (StatusCode::BAD_REQUEST, uri.to_string());
         let forbidden = async || {
             let status = serde_json::json!({"kind": "Status", "code": 403, "message": "services \"shut\" is forbidden"});
@@ -131,7 +131,7 @@ mod tests {
         let ask = async |name: &str, bytes_max| {
             let at = ServiceAddress::new("a", name, "80", "/prefix").unwrap();
             let at = if name == "shut" { ServiceAddress::new("a", name, "80", "").unwrap() } else { at };
-            objects.ask_service(&at, "/x", &[("query", "a + b{}".to_owned())], bytes_max).await
+            objects.get_from_service(&at, "/x", &[("query", "a + b{}".to_owned())], bytes_max).await
         };
         let (status, body) = ask("open", 1_000).await.unwrap();
         let path = "/api/v1/namespaces/a/services/open:80/proxy/prefix/x?query=a%20%2B%20b%7B%7D";

@@ -2,7 +2,7 @@
 
 use super::objects::Kind;
 use super::patch::Fields;
-use super::{generation, told};
+use super::{generation, history};
 use picket_core::ids::EntryId;
 use picket_core::outcome::ObjectRef;
 use picket_core::proposal::Work;
@@ -36,12 +36,12 @@ pub(super) fn token(object: &Value) -> Option<FencingToken> {
 }
 
 /// Returns whether the object has this entry's stamp.
-pub(super) fn is_of(object: &Value, entry: &EntryId) -> bool {
+pub(super) fn is_stamped_by(object: &Value, entry: &EntryId) -> bool {
     read(object, ACTION_ID) == Some(entry.as_str())
 }
 
 pub(super) fn rfc3339(at: Timestamp) -> Result<String, String> {
-    k8s_openapi::jiff::Timestamp::from_millisecond(at.0).map(|t| t.to_string()).map_err(|e| format!("{at} is no time: {e}"))
+    k8s_openapi::jiff::Timestamp::from_millisecond(at.0).map(|t| t.to_string()).map_err(|e| format!("{at} is not a valid time: {e}"))
 }
 
 /// Returns the fields that stamp a write.
@@ -49,14 +49,14 @@ pub(super) fn fields(at: &ObjectRef, target: Option<&Value>, work: &Work, entry:
     let mut fields = Fields::from([(annotation(ACTION_ID), json!(entry.as_str())), (annotation(FENCING_TOKEN), json!(token.to_string()))]);
     // The server increases the generation by one for a write that changes the spec, and every action on an object with a generation does.
     if generation::counts_specs(at) {
-        let standing = target.and_then(|object| object.pointer("/metadata/generation")).and_then(Value::as_i64).unwrap_or(0);
-        fields.insert(annotation(STAMPED_GENERATION), json!((standing + 1).to_string()));
+        let existing = target.and_then(|object| object.pointer("/metadata/generation")).and_then(Value::as_i64).unwrap_or(0);
+        fields.insert(annotation(STAMPED_GENERATION), json!((existing + 1).to_string()));
     }
     if generation::counts_annotations(at) {
         fields.insert(annotation(generation::FENCED_GENERATIONS), Value::Null);
     }
-    if let Some(cause) = told::change_cause(work, entry).filter(|_| at.kind == Kind::Deployment.as_str()) {
-        fields.insert(annotation(told::CHANGE_CAUSE), json!(cause));
+    if let Some(cause) = history::change_cause(work, entry).filter(|_| at.kind == Kind::Deployment.as_str()) {
+        fields.insert(annotation(history::CHANGE_CAUSE), json!(cause));
     }
     fields
 }
@@ -65,6 +65,6 @@ pub(super) fn fields(at: &ObjectRef, target: Option<&Value>, work: &Work, entry:
 ///
 /// One more than the claim's token is enough. The tokens of a scope strictly increase (I2), so the next claim has at least this token, and
 /// the API server refuses only lower ones.
-pub(super) fn above(claim: FencingToken, standing: Option<FencingToken>) -> FencingToken {
-    standing.unwrap_or_default().max(FencingToken(claim.0.saturating_add(1)))
+pub(super) fn above(claim: FencingToken, existing: Option<FencingToken>) -> FencingToken {
+    existing.unwrap_or_default().max(FencingToken(claim.0.saturating_add(1)))
 }

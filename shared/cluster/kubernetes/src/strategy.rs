@@ -21,8 +21,8 @@ pub(super) fn max_unavailable(deployment: &Value) -> Option<u32> {
         Some(_) => return None,
     }
     let of = |field: &str| {
-        let said = deployment.pointer("/spec/strategy/rollingUpdate").and_then(|rolling| rolling.get(field)).filter(|said| !said.is_null());
-        said.map_or(Some(Share::Percent(DEFAULT_PERCENT)), Share::read)
+        let declared = deployment.pointer("/spec/strategy/rollingUpdate").and_then(|rolling| rolling.get(field)).filter(|declared| !declared.is_null());
+        declared.map_or(Some(Share::Percent(DEFAULT_PERCENT)), Share::read)
     };
     let (unavailable, surge) = (of("maxUnavailable")?.rounded_down(replicas), of("maxSurge")?.rounded_up(replicas));
     // A rollout that may neither add nor remove a pod could never start, so the controller removes one.
@@ -42,8 +42,8 @@ enum Share {
 }
 
 impl Share {
-    fn read(said: &Value) -> Option<Self> {
-        match said {
+    fn read(declared: &Value) -> Option<Self> {
+        match declared {
             Value::Number(pods) => pods.as_u64().and_then(|pods| u32::try_from(pods).ok()).map(Self::Pods),
             Value::String(text) => text.strip_suffix('%')?.parse().ok().map(Self::Percent),
             _ => None,
@@ -53,19 +53,19 @@ impl Share {
     fn rounded_down(&self, replicas: u32) -> u32 {
         match self {
             Self::Pods(pods) => *pods,
-            Self::Percent(percent) => narrowed(u64::from(replicas) * u64::from(*percent) / 100),
+            Self::Percent(percent) => saturate_u32(u64::from(replicas) * u64::from(*percent) / 100),
         }
     }
 
     fn rounded_up(&self, replicas: u32) -> u32 {
         match self {
             Self::Pods(pods) => *pods,
-            Self::Percent(percent) => narrowed((u64::from(replicas) * u64::from(*percent)).div_ceil(100)),
+            Self::Percent(percent) => saturate_u32((u64::from(replicas) * u64::from(*percent)).div_ceil(100)),
         }
     }
 }
 
-fn narrowed(pods: u64) -> u32 {
+fn saturate_u32(pods: u64) -> u32 {
     u32::try_from(pods).unwrap_or(u32::MAX)
 }
 
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_are_kept_as_the_controller_keeps_them() {
+    fn matches_deployment_controller() {
         let rolling = |unavailable: Value, surge: Value| json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": unavailable, "maxSurge": surge}});
         for (replicas, strategy, keeps) in [
             (1, Value::Null, 1),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_not_known() {
+    fn invalid_strategy_is_unknown() {
         for strategy in [
             json!({"type": "Canary"}),
             json!({"type": 1}),

@@ -17,7 +17,7 @@ const PATH: &str = "/apis/metrics.k8s.io/v1beta1/pods";
 const SIGNALS_MAX: usize = 1_500;
 
 /// The workload and the limits of a pod.
-pub(super) struct PodOf {
+pub(super) struct PodInfo {
     pub workload: ServiceId,
     /// The memory limits of its containers, as written in the manifest.
     pub memory_limits: BTreeMap<String, String>,
@@ -31,7 +31,7 @@ impl ApiObjects {
 }
 
 /// Converts the usage to telemetry, grouped by namespace. Unknown pods are left out.
-pub(super) fn signals(cluster: &ClusterName, usage: &Value, pod_of: impl Fn(&str, &str) -> Option<PodOf>) -> Vec<SignalBatch> {
+pub(super) fn signals(cluster: &ClusterName, usage: &Value, pod_of: impl Fn(&str, &str) -> Option<PodInfo>) -> Vec<SignalBatch> {
     let mut batches: BTreeMap<String, Vec<Signal>> = BTreeMap::new();
     for pod in usage["items"].as_array().into_iter().flatten() {
         let (Some(namespace), Some(name)) = (text(pod, "/metadata/namespace"), text(pod, "/metadata/name")) else { continue };
@@ -93,7 +93,7 @@ mod tests {
             {"metadata": {"name": "gone", "namespace": "shop"}, "timestamp": "2026-01-05T09:00:00Z", "containers": []}]});
         let known = |_: &str, pod: &str| {
             let workload = ServiceId::of_workload("east", "shop", "StatefulSet", "db");
-            (pod == "db-0").then(|| PodOf { workload, memory_limits: [("db".to_owned(), "128Mi".to_owned())].into() })
+            (pod == "db-0").then(|| PodInfo { workload, memory_limits: [("db".to_owned(), "128Mi".to_owned())].into() })
         };
         let batches = signals(&"east".into(), &usage, known);
         let [batch] = batches.as_slice() else { panic!("{batches:?}") };

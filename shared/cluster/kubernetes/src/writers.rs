@@ -8,8 +8,8 @@ use serde_json::Value;
 
 /// Returns the last writes according to the server, corrected for Picket's own. Otherwise the previous owner of a field would appear to
 /// have changed it.
-pub(super) fn with_pickets(deployment: &Value, known: LastWrites) -> LastWrites {
-    if !rollout::is_pickets(deployment) {
+pub(super) fn with_own_writes(deployment: &Value, known: LastWrites) -> LastWrites {
+    if !rollout::is_by_picket(deployment) {
         return known;
     }
     let picket = || Some(FIELD_MANAGER.to_owned());
@@ -20,8 +20,8 @@ pub(super) fn with_pickets(deployment: &Value, known: LastWrites) -> LastWrites 
 pub(super) fn replicas_before_zero(deployment: &Value) -> Option<u32> {
     let entries = deployment.pointer("/metadata/managedFields").and_then(Value::as_array);
     let is_owned = entries.into_iter().flatten().any(|entry| entry.pointer("/fieldsV1/f:spec/f:replicas").is_some());
-    let rests = count(deployment, "/spec/replicas") == Some(0) && !is_owned;
-    stamp::read(deployment, stamp::REPLICAS_BEFORE_ZERO).filter(|_| rests)?.parse().ok()
+    let is_scaled_to_zero = count(deployment, "/spec/replicas") == Some(0) && !is_owned;
+    stamp::read(deployment, stamp::REPLICAS_BEFORE_ZERO).filter(|_| is_scaled_to_zero)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -30,16 +30,16 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_picket_wrote_is_not_put_down_to_the_owner_before_it() {
+    fn attributes_own_writes_to_picket() {
         let known = LastWrites { replicas_by: None, template_by: Some("helm".into()), ..LastWrites::default() };
         let deployment =
             |generation: i64| json!({"metadata": {"generation": generation, "annotations": { stamp::STAMPED_GENERATION: "4" }}});
-        assert_eq!(with_pickets(&deployment(4), known.clone()).template_by.as_deref(), Some("picket"));
-        assert_eq!(with_pickets(&deployment(5), known.clone()), known, "changed since");
+        assert_eq!(with_own_writes(&deployment(4), known.clone()).template_by.as_deref(), Some("picket"));
+        assert_eq!(with_own_writes(&deployment(5), known.clone()), known, "changed since");
     }
 
     #[test]
-    fn a_zero_that_is_owned_is_theirs() {
+    fn ignores_zero_replicas_owned_by_another_manager() {
         let resting = |replicas: u32, owner: &Value| {
             replicas_before_zero(&json!({"metadata": {"annotations": { stamp::REPLICAS_BEFORE_ZERO: "3" },
                 "managedFields": [{"manager": "kubectl", "fieldsV1": {"f:spec": owner}}]}, "spec": { "replicas": replicas }}))

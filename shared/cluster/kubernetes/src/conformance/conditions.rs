@@ -3,39 +3,39 @@
 use super::*;
 
 /// Tests that each precondition stops the actions that have it, and no others.
-pub(super) async fn what_does_not_hold_at_the_moment_of_the_act_is_refused<W: World, F: Future<Output = W>>(make: &impl Fn() -> F) {
+pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
     let refused = async |world: &W, why: &str, wanted: &[RemediationKind]| {
         for remediation in catalogue() {
             let answer = executor(world).prepare(&work(remediation.clone())).await;
-            let is_refused = matches!(&answer, Err(PortError::Refused { why: said, .. }) if said.contains(why));
+            let is_refused = matches!(&answer, Err(PortError::Refused { why: reason, .. }) if reason.contains(why));
             assert_eq!(is_refused, wanted.contains(&remediation.kind()), "{remediation:?}: {answer:?}");
         }
     };
     let world = seeded(make().await);
     let mut rolling = world.read(&deployment_ref()).unwrap();
     rolling["status"]["updatedReplicas"] = json!(1);
-    world.put_as_somebody_else(rolling);
+    world.put_external(rolling);
     use RemediationKind as R;
-    refused(&world, "somebody else's rollout", &[R::RolloutRestart, R::SetMemoryLimit, R::SetResources]).await;
+    refused(&world, "another client's rollout", &[R::RolloutRestart, R::SetMemoryLimit, R::SetResources]).await;
 
     let world = seeded(make().await);
     let mut paused = world.read(&deployment_ref()).unwrap();
     paused["spec"]["paused"] = json!(true);
-    world.put_as_somebody_else(paused);
+    world.put_external(paused);
     refused(&world, "it is paused", &[R::RolloutRestart, R::Rollback, R::SetMemoryLimit, R::SetResources]).await;
 
     let world = seeded(make().await);
     for (name, workload) in [("other", "pay"), ("cart-scaler", "cart")] {
-        world.put_as_somebody_else(autoscaler(name, workload));
+        world.put_external(autoscaler(name, workload));
         refused(&world, "HorizontalPodAutoscaler cart-scaler", if workload == "cart" { &[R::Scale] } else { &[] }).await;
     }
 
     let world = seeded(make().await);
-    world.put_as_somebody_else(autoscaler("cart-scaler", "pay"));
+    world.put_external(autoscaler("cart-scaler", "pay"));
     refused(&world, "it does not set the replicas of", &[R::SetReplicaBounds]).await;
 
     let world = seeded(make().await);
-    world.put_as_somebody_else(json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "team", "namespace": "shop"},
+    world.put_external(json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "team", "namespace": "shop"},
         "spec": {"hard": {"limits.memory": "2Gi"}}, "status": {"used": {"limits.memory": "1536Mi"}}}));
     for (remediation, has_room) in [
         (Remediation::Scale { replicas: 4, from: 3 }, true),
@@ -64,8 +64,8 @@ pub(super) async fn what_does_not_hold_at_the_moment_of_the_act_is_refused<W: Wo
     let world = seeded(make().await);
     let mut by_hand = world.read(&Kind::Secret.named("shop", "cart-tls")).unwrap();
     by_hand["metadata"].as_object_mut().unwrap().remove("annotations");
-    world.put_as_somebody_else(by_hand);
-    refused(&world, "cert-manager did not make it", &[R::RenewCertificate]).await;
+    world.put_external(by_hand);
+    refused(&world, "cert-manager did not issue it", &[R::RenewCertificate]).await;
 }
 
 fn memory_limit(mebibytes: u64) -> Remediation {
@@ -73,7 +73,7 @@ fn memory_limit(mebibytes: u64) -> Remediation {
 }
 
 /// Returns the reason for a refusal, or `None` if the action is possible.
-async fn why_not<W: World>(world: &W, remediation: &Remediation) -> Option<String> {
+async fn refusal_reason<W: TestCluster>(world: &W, remediation: &Remediation) -> Option<String> {
     match executor(world).prepare(&work(remediation.clone())).await {
         Ok(_) => None,
         Err(PortError::Refused { why, .. }) => Some(why),
@@ -81,12 +81,12 @@ async fn why_not<W: World>(world: &W, remediation: &Remediation) -> Option<Strin
     }
 }
 
-pub(super) async fn pods_that_would_be_turned_away_are_not_asked_for<W: World, F: Future<Output = W>>(make: &impl Fn() -> F) {
+pub(super) async fn respects_limit_ranges_and_quotas<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
     let world = seeded(make().await);
-    world.put_as_somebody_else(json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "team", "namespace": "shop"},
+    world.put_external(json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "team", "namespace": "shop"},
         "spec": {"limits": [{"type": "Container", "max": {"memory": "800Mi"}, "default": {"memory": "300Mi"}, "defaultRequest": {"memory": "300Mi"}}]}}));
-    assert_eq!(why_not(&world, &memory_limit(800)).await, None);
-    let why = why_not(&world, &memory_limit(801)).await.unwrap();
+    assert_eq!(refusal_reason(&world, &memory_limit(800)).await, None);
+    let why = refusal_reason(&world, &memory_limit(801)).await.unwrap();
     assert!(why.contains("container cart: the namespace's LimitRange allows at most 800Mi of memory"), "{why}");
 
     // The proxy has no limit of its own and gets 300 MiB, so one more pod takes 812 MiB.
@@ -96,51 +96,51 @@ pub(super) async fn pods_that_would_be_turned_away_are_not_asked_for<W: World, F
     };
     let one_more = Remediation::Scale { replicas: 4, from: 3 };
     for (used, has_room) in [("3284Mi", true), ("3285Mi", false)] {
-        world.put_as_somebody_else(quota(used));
-        assert_eq!(why_not(&world, &one_more).await.is_none(), has_room, "{used}");
+        world.put_external(quota(used));
+        assert_eq!(refusal_reason(&world, &one_more).await.is_none(), has_room, "{used}");
     }
 
     // A quarter of three pods rounds down to none, so a restart begins with one additional pod.
-    let why = why_not(&world, &Remediation::RolloutRestart).await.unwrap();
+    let why = refusal_reason(&world, &Remediation::RolloutRestart).await.unwrap();
     assert!(why.contains("ResourceQuota team allows"), "{why}");
     let mut replaceable = world.read(&deployment_ref()).unwrap();
     replaceable["spec"]["strategy"] = json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1}});
     replaceable["status"]["observedGeneration"] = json!(9);
-    world.put_as_somebody_else(replaceable);
-    assert_eq!(why_not(&world, &Remediation::RolloutRestart).await, None);
+    world.put_external(replaceable);
+    assert_eq!(refusal_reason(&world, &Remediation::RolloutRestart).await, None);
 }
 
-pub(super) async fn what_something_else_sets_is_left_to_it<W: World, F: Future<Output = W>>(make: &impl Fn() -> F) {
+pub(super) async fn refuses_externally_managed_fields<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
     let world = seeded(make().await);
     let target = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart"});
-    world.put_as_somebody_else(json!({"apiVersion": "autoscaling.k8s.io/v1", "kind": "VerticalPodAutoscaler",
+    world.put_external(json!({"apiVersion": "autoscaling.k8s.io/v1", "kind": "VerticalPodAutoscaler",
         "metadata": {"name": "sizes", "namespace": "shop"}, "spec": {"targetRef": target, "updatePolicy": {"updateMode": "Recreate"}}}));
-    let why = why_not(&world, &memory_limit(800)).await.unwrap();
+    let why = refusal_reason(&world, &memory_limit(800)).await.unwrap();
     assert!(why.contains("container cart are set by the VerticalPodAutoscaler sizes"), "{why}");
-    assert_eq!(why_not(&world, &Remediation::RolloutRestart).await, None);
+    assert_eq!(refusal_reason(&world, &Remediation::RolloutRestart).await, None);
 
     let world = seeded(make().await);
     let mut kedas = autoscaler("cart-scaler", "cart");
     kedas["metadata"]["ownerReferences"] =
         json!([{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "cart-queue", "uid": "1", "controller": true}]);
-    world.put_as_somebody_else(kedas);
+    world.put_external(kedas);
     let why =
-        why_not(&world, &Remediation::SetReplicaBounds { autoscaler: "cart-scaler".into(), min: 2, max: 12, from_max: 9 }).await.unwrap();
+        refusal_reason(&world, &Remediation::SetReplicaBounds { autoscaler: "cart-scaler".into(), min: 2, max: 12, from_max: 9 }).await.unwrap();
     assert_eq!(why, "its bounds are set by the ScaledObject cart-queue");
 
     let world = seeded(make().await);
-    world.put_as_somebody_else(
+    world.put_external(
         json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "cart-v2-x", "namespace": "shop", "labels": {"app": "cart"},
             "ownerReferences": [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "cart-v2", "uid": "1", "controller": true}]},
         "spec": {"containers": [{"name": "cart", "resources": {"limits": {"memory": "16Mi"}}}]}}),
     );
-    let why = why_not(&world, &memory_limit(800)).await.unwrap();
-    assert!(why.contains("its pods have a memory limit of 16Mi where it says 512Mi"), "{why}");
+    let why = refusal_reason(&world, &memory_limit(800)).await.unwrap();
+    assert!(why.contains("its pods have a memory limit of 16Mi, but its template specifies 512Mi"), "{why}");
 
     let world = seeded(make().await);
     let mut pending = world.read(&Kind::PersistentVolumeClaim.named("shop", "data-cart")).unwrap();
     pending["status"]["phase"] = json!("Pending");
-    world.put_as_somebody_else(pending);
-    let why = why_not(&world, &Remediation::ExpandVolume { claim: "data-cart".into(), size_bytes: 20 << 30 }).await.unwrap();
+    world.put_external(pending);
+    let why = refusal_reason(&world, &Remediation::ExpandVolume { claim: "data-cart".into(), size_bytes: 20 << 30 }).await.unwrap();
     assert!(why.contains("not bound to a volume yet"), "{why}");
 }

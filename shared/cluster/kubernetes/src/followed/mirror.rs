@@ -1,12 +1,12 @@
 //! Stores the state of a cluster that the watches have reported.
 
-use super::kinds_of_facts;
+use super::fact_kinds;
 use crate::KubernetesReader;
 use crate::guard::{self, Guards};
 use crate::namespace::Namespace;
 use crate::objects::Kind;
 use crate::reader::{Service, text};
-use crate::usage::PodOf;
+use crate::usage::PodInfo;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
@@ -17,13 +17,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A kind in one of the followed namespaces, or in all.
-type Place = (Kind, Option<String>);
+type WatchKey = (Kind, Option<String>);
 
 /// How the cluster can be read now.
 pub(super) enum State {
-    Beginning,
+    Syncing,
     Followed,
-    ByListsAlone,
+    ListOnly,
     Lost(String),
 }
 
@@ -31,13 +31,13 @@ pub(super) enum State {
 #[derive(Default)]
 pub(super) struct Mirror {
     /// The number of followed namespaces; 0 means all.
-    places: usize,
+    namespace_count: usize,
     namespaces: BTreeMap<String, Namespace>,
     /// The objects that show what the cluster depends on, by kind, namespace and name.
-    guarding: BTreeMap<Kind, BTreeMap<Key, Value>>,
-    access: BTreeMap<Place, Access>,
+    guard_objects: BTreeMap<Kind, BTreeMap<Key, Value>>,
+    access: BTreeMap<WatchKey, Access>,
     /// The time until which no change was missed.
-    as_of: BTreeMap<Place, Instant>,
+    as_of: BTreeMap<WatchKey, Instant>,
     guards: Option<Arc<Guards>>,
     /// The services of namespaces that have not changed since they were computed.
     services: BTreeMap<String, Vec<Service>>,
@@ -46,8 +46,8 @@ pub(super) struct Mirror {
 }
 
 impl Mirror {
-    pub fn of(places: usize) -> Self {
-        Self { places, ..Self::default() }
+    pub fn of(namespace_count: usize) -> Self {
+        Self { namespace_count, ..Self::default() }
     }
 
     pub fn take(&mut self, update: Update) {
@@ -61,15 +61,15 @@ impl Mirror {
             }
             Update::Removed { kind, ref key } => self.remove(kind, key),
             Update::EndOfList { kind, ref namespace, ref listed } => {
-                self.keep(kind, |known| namespace.as_ref().is_some_and(|namespace| known.0 != *namespace) || listed.contains(known));
+                self.retain(kind, |known| namespace.as_ref().is_some_and(|namespace| known.0 != *namespace) || listed.contains(known));
             }
-            Update::Access { kind, ref namespace, ref access } if kinds_of_facts().any(|of_facts| of_facts == kind) => {
+            Update::Access { kind, ref namespace, ref access } if fact_kinds().any(|of_facts| of_facts == kind) => {
                 if !matches!(access, Access::Watched | Access::Lost { .. }) {
                     self.as_of.remove(&(kind, namespace.clone()));
                 }
                 self.access.insert((kind, namespace.clone()), access.clone());
             }
-            Update::Current { kind, ref namespace, as_of } if kinds_of_facts().any(|of_facts| of_facts == kind) => {
+            Update::Current { kind, ref namespace, as_of } if fact_kinds().any(|of_facts| of_facts == kind) => {
                 self.as_of.insert((kind, namespace.clone()), as_of);
             }
             Update::Access { .. } | Update::Current { .. } => {}
@@ -93,23 +93,23 @@ impl Mirror {
             fields.remove("status");
             fields.insert("metadata".to_owned(), serde_json::json!({"namespace": namespace, "name": name}));
         }
-        let before = self.guarding.entry(kind).or_default().insert((namespace, name), object.clone());
+        let before = self.guard_objects.entry(kind).or_default().insert((namespace, name), object.clone());
         if before != Some(object) {
             self.guards = None;
         }
     }
 
     fn remove(&mut self, kind: Kind, key: &Key) {
-        if self.guarding.get_mut(&kind).is_some_and(|objects| objects.remove(key).is_some()) {
+        if self.guard_objects.get_mut(&kind).is_some_and(|objects| objects.remove(key).is_some()) {
             self.guards = None;
         }
-        if self.namespaces.get_mut(&key.0).is_some_and(|objects| objects.keep(kind, |name| name != key.1)) {
+        if self.namespaces.get_mut(&key.0).is_some_and(|objects| objects.retain(kind, |name| name != key.1)) {
             self.services.remove(&key.0);
         }
     }
 
-    fn keep(&mut self, kind: Kind, is_wanted: impl Fn(&Key) -> bool) {
-        if let Some(objects) = self.guarding.get_mut(&kind) {
+    fn retain(&mut self, kind: Kind, is_wanted: impl Fn(&Key) -> bool) {
+        if let Some(objects) = self.guard_objects.get_mut(&kind) {
             let before = objects.len();
             objects.retain(|key, _| is_wanted(key));
             if objects.len() < before {
@@ -117,53 +117,53 @@ impl Mirror {
             }
         }
         for (namespace, objects) in &mut self.namespaces {
-            if objects.keep(kind, |name| is_wanted(&(namespace.clone(), name.to_owned()))) {
+            if objects.retain(kind, |name| is_wanted(&(namespace.clone(), name.to_owned()))) {
                 self.services.remove(namespace);
             }
         }
     }
 
     pub fn state(&self) -> State {
-        let by_lists = |((kind, _), access): (&Place, &Access)| match access {
+        let by_lists = |((kind, _), access): (&WatchKey, &Access)| match access {
             Access::Listed => true,
             // The lists then report the missing permission.
             Access::Refused | Access::NotServed => Namespace::KINDS.contains(kind),
             Access::Watched | Access::Lost { .. } => false,
         };
         if self.access.iter().any(by_lists) {
-            return State::ByListsAlone;
+            return State::ListOnly;
         }
         let lost = self.access.values().find_map(|access| match access {
             Access::Lost { why } => Some(why.clone()),
             _ => None,
         });
-        let expected: usize = kinds_of_facts().map(|kind| if kind.is_namespaced() { self.places.max(1) } else { 1 }).sum();
+        let expected: usize = fact_kinds().map(|kind| if kind.is_namespaced() { self.namespace_count.max(1) } else { 1 }).sum();
         match lost {
             Some(why) => State::Lost(why),
-            None if self.access.len() < expected => State::Beginning,
+            None if self.access.len() < expected => State::Syncing,
             None => State::Followed,
         }
     }
 
     /// Returns how long the cluster may have changed without an update.
-    pub fn unseen(&self) -> Duration {
+    pub fn staleness(&self) -> Duration {
         self.as_of.values().min().map_or(Duration::ZERO, Instant::elapsed)
     }
 
     /// Returns the current problems. Returns `None` until the cluster was read completely, and while it does not answer.
     pub fn problems(&self, now: Timestamp) -> Option<Vec<Problem>> {
-        let is_known = self.view.is_complete(&Inventory::KINDS, self.places) && self.view.lost().is_none();
+        let is_known = self.view.is_complete(&Inventory::KINDS, self.namespace_count) && self.view.lost().is_none();
         is_known.then(|| self.view.inventory.problems(now))
     }
 
     /// Returns the names of the workloads, or `None` until the cluster was read completely.
     pub fn names(&self, cluster: &ClusterName) -> Option<Vec<WorkloadNames>> {
-        self.view.is_complete(&Inventory::KINDS, self.places).then(|| self.view.inventory.names(cluster))
+        self.view.is_complete(&Inventory::KINDS, self.namespace_count).then(|| self.view.inventory.names(cluster))
     }
 
-    pub fn pod(&self, cluster: &ClusterName, namespace: &str, name: &str) -> Option<PodOf> {
+    pub fn pod(&self, cluster: &ClusterName, namespace: &str, name: &str) -> Option<PodInfo> {
         let (workload, memory_limits) = self.view.inventory.pod(namespace, name)?;
-        Some(PodOf { workload: workload.in_cluster(cluster), memory_limits })
+        Some(PodInfo { workload: workload.in_cluster(cluster), memory_limits })
     }
 
     /// Returns all services. For the namespaces in `direct`, uses those newer objects instead of the watched ones.
@@ -180,10 +180,10 @@ impl Mirror {
                 let is_watched =
                     |kind: Kind| self.access.iter().filter(|((of, _), _)| *of == kind).all(|(_, access)| *access == Access::Watched);
                 let lists = guard::LISTED.map(|kind| {
-                    let objects = self.guarding.get(&kind).into_iter().flat_map(BTreeMap::values).collect();
+                    let objects = self.guard_objects.get(&kind).into_iter().flat_map(BTreeMap::values).collect();
                     (kind, is_watched(kind).then_some(objects))
                 });
-                self.guards.insert(Arc::new(Guards::of_lists(&lists.into()))).clone()
+                self.guards.insert(Arc::new(Guards::from_lists(&lists.into()))).clone()
             }
         };
         let mut found: Vec<Service> = direct.values().flat_map(|namespace| reader.services(namespace, &guards, reserved)).collect();

@@ -19,7 +19,7 @@ fn sentence(work: &Work, entry: &EntryId) -> String {
     let action = work.action().sentence();
     match work {
         Work::Do { .. } => format!("picket: {action} ({entry})"),
-        Work::Undo { .. } => format!("picket: take back: {action} ({entry})"),
+        Work::Undo { .. } => format!("picket: undo: {action} ({entry})"),
     }
 }
 
@@ -50,6 +50,6 @@ pub(super) async fn event<O: Objects>(objects: &O, work: &Work, entry: &EntryId,
         "source": {"component": "picket"}, "reportingComponent": "picket", "reportingInstance": "picket",
     });
     if let Err(error) = objects.create(&at, &event, Mode::Commit).await {
-        tracing::debug!(%error, "no Event tells of the act");
+        tracing::debug!(%error, "cannot create an Event for the action");
     }
 }

@@ -1,6 +1,6 @@
 //! Runs the conformance suite, and tests that need a server, against the API server of a simulated cluster.
 
-use super::conformance::{self, World};
+use super::conformance::{self, TestCluster};
 use super::objects::{Kind, Mode, Objects as _};
 use super::{ApiObjects, ClusterAccess, FollowedReader, KubernetesExecutor, KubernetesReader, client, client_from_router};
 use axum::extract::Request;
@@ -31,21 +31,21 @@ fn tokens() -> ApiTokens {
     ApiTokens { read: "reads".into(), write: "writes".into() }
 }
 
-type Listen = Arc<dyn Fn(axum::Router) -> axum::Router + Send + Sync>;
+type RouterLayer = Arc<dyn Fn(axum::Router) -> axum::Router + Send + Sync>;
 
-pub(super) struct Simulated {
+pub(super) struct SimulatedServer {
     cluster: Arc<Mutex<SimCluster>>,
-    listen: Option<Listen>,
+    layer: Option<RouterLayer>,
 }
 
-impl Simulated {
+impl SimulatedServer {
     pub fn new() -> Self {
-        Self { cluster: Arc::new(Mutex::new(SimCluster::new("east", 1, START, SimParameters::default()))), listen: None }
+        Self { cluster: Arc::new(Mutex::new(SimCluster::new("east", 1, START, SimParameters::default()))), layer: None }
     }
 
     /// Adds a layer between the clients and the API.
-    pub fn heard_by(self, listen: impl Fn(axum::Router) -> axum::Router + Send + Sync + 'static) -> Self {
-        Self { listen: Some(Arc::new(listen)), ..self }
+    pub fn with_layer(self, layer: impl Fn(axum::Router) -> axum::Router + Send + Sync + 'static) -> Self {
+        Self { layer: Some(Arc::new(layer)), ..self }
     }
 
     /// Creates a cluster without the simulated services, so that it contains only the suite's objects.
@@ -73,22 +73,22 @@ impl Simulated {
 
     pub fn objects(&self, token: &str) -> ApiObjects {
         let api = router(self.cluster.clone(), tokens());
-        let api = match &self.listen {
-            Some(listen) => listen(api),
+        let api = match &self.layer {
+            Some(layer) => layer(api),
             None => api,
         };
         ApiObjects::new(client_from_router(api, token), TIMEOUT_MS)
     }
 }
 
-impl World for Simulated {
+impl TestCluster for SimulatedServer {
     type Objects = ApiObjects;
 
     fn objects(&self) -> ApiObjects {
         self.objects("writes")
     }
 
-    fn put_as_somebody_else(&self, mut object: Value) {
+    fn put_external(&self, mut object: Value) {
         let store = &mut self.cluster.lock().unwrap().store;
         if store.get(&ObjectKey::of(&object).unwrap()).is_some() {
             object["metadata"].as_object_mut().unwrap().remove("resourceVersion");
@@ -119,12 +119,12 @@ impl World for Simulated {
 
 #[tokio::test]
 async fn conforms() {
-    conformance::all(|| async { Simulated::empty() }).await;
+    conformance::all(|| async { SimulatedServer::empty() }).await;
 }
 
 #[tokio::test]
-async fn a_followed_cluster_reads_like_a_listed_one() {
-    let world = Simulated::new();
+async fn watches_and_lists_agree() {
+    let world = SimulatedServer::new();
     let service = first_service(&world).await;
     let lists = || KubernetesReader::new("east".into(), world.objects("reads"));
     let (listed, followed) = (lists(), FollowedReader::new(lists()));
@@ -133,7 +133,7 @@ async fn a_followed_cluster_reads_like_a_listed_one() {
         world.cluster.lock().unwrap().store.update(&key, |deployment| deployment["spec"]["replicas"] = json!(replicas));
         let expected = read(&listed, &BTreeSet::new()).await;
         let at_once = read(&followed, &BTreeSet::from([service.clone()])).await;
-        assert_eq!(at_once[&service], expected[&service], "what an open act is about is read directly");
+        assert_eq!(at_once[&service], expected[&service], "the target of an open action is read directly");
         let follows = async { while read(&followed, &BTreeSet::new()).await != expected {} };
         tokio::time::timeout(std::time::Duration::from_secs(30), follows).await.unwrap();
     }
@@ -145,8 +145,8 @@ async fn read(reader: &impl ClusterReader, targets: &BTreeSet<ServiceId>) -> BTr
 }
 
 #[tokio::test]
-async fn read_credentials_prepare_nothing_and_write_nothing() {
-    let world = Simulated::new();
+async fn read_credentials_cannot_prepare_or_write() {
+    let world = SimulatedServer::new();
     let service = first_service(&world).await;
     let work = Work::Do { action: Action { service: service.clone(), remediation: Remediation::RolloutRestart } };
     let answer = KubernetesExecutor::new(world.objects("reads")).prepare(&work).await;
@@ -158,15 +158,15 @@ async fn read_credentials_prepare_nothing_and_write_nothing() {
     assert!(matches!(answer, Err(PortError::Unavailable { .. })), "{answer:?}");
 }
 
-async fn first_service(world: &Simulated) -> ServiceId {
+async fn first_service(world: &SimulatedServer) -> ServiceId {
     let services =
         KubernetesReader::new("east".into(), world.objects("reads")).read(&Default::default(), &Default::default()).await.unwrap();
     services.into_iter().find(|(_, facts, _)| !facts.protected).unwrap().0
 }
 
 #[tokio::test]
-async fn the_reader_sees_a_healthy_cluster_whole() {
-    let world = Simulated::new();
+async fn reads_healthy_cluster() {
+    let world = SimulatedServer::new();
     let services =
         KubernetesReader::new("east".into(), world.objects("reads")).read(&Default::default(), &Default::default()).await.unwrap();
     assert!(services.len() > 5);
@@ -182,8 +182,8 @@ async fn the_reader_sees_a_healthy_cluster_whole() {
 }
 
 #[tokio::test]
-async fn what_the_cluster_depends_on_is_told_by_no_name() {
-    let world = Simulated::new();
+async fn detects_cluster_dependencies_regardless_of_name() {
+    let world = SimulatedServer::new();
     let depended = [
         ("cart", Dependence::Dns, Guard::ClusterDns),
         ("stock", Dependence::Webhook, Guard::Webhook),
@@ -204,8 +204,8 @@ async fn what_the_cluster_depends_on_is_told_by_no_name() {
 
 /// The roles of an older release do not let the observer list all kinds.
 #[tokio::test]
-async fn what_may_not_be_listed_is_no_evidence() {
-    let world = Simulated::new().heard_by(|router| {
+async fn guard_is_unknown_without_list_permission() {
+    let world = SimulatedServer::new().with_layer(|router| {
         router.layer(from_fn(|request: Request, next: Next| async move {
             if request.uri().path().ends_with("/apiservices") { StatusCode::FORBIDDEN.into_response() } else { next.run(request).await }
         }))
@@ -217,8 +217,8 @@ async fn what_may_not_be_listed_is_no_evidence() {
 }
 
 #[tokio::test]
-async fn a_real_connection_carries_the_token() {
-    let world = Simulated::new();
+async fn sends_token_over_tcp() {
+    let world = SimulatedServer::new();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let server = tokio::spawn(axum::serve(listener, router(world.cluster.clone(), tokens())).into_future());
