@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Returns who has signed a statement, or why the signature does not count.
-pub type SignerOf = Arc<dyn Fn(&[u8], &str) -> Result<Principal, String> + Send + Sync>;
+pub type SignatureVerifier = Arc<dyn Fn(&[u8], &str) -> Result<Principal, String> + Send + Sync>;
 
 /// The version of a document that a person saw, and what it supports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! Copies a store from SQLite to PostgreSQL.
 
-use crate::documents::Rows as _;
+use crate::documents::SqlBackend as _;
 use crate::postgres::PostgresStore;
 use crate::sql::{Cell, Statement};
 use crate::sqlite::SqliteStore;

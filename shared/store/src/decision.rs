@@ -87,14 +87,14 @@ pub struct Batch {
 impl Batch {
     /// Creates a batch from ledger entries.
     #[must_use]
-    pub fn of_entries(entries: &[LedgerEntry]) -> Self {
-        Self { decisions: all(entries, Decision::of), incidents: Vec::new() }
+    pub fn from_entries(entries: &[LedgerEntry]) -> Self {
+        Self { decisions: convert_all(entries, Decision::of), incidents: Vec::new() }
     }
 
     /// Creates a batch from incidents on the bus.
     #[must_use]
-    pub fn of_incidents(records: &[IncidentRecord]) -> Self {
-        Self { decisions: Vec::new(), incidents: all(records, redacted) }
+    pub fn from_incidents(records: &[IncidentRecord]) -> Self {
+        Self { decisions: Vec::new(), incidents: convert_all(records, redacted) }
     }
 
     /// Removes records that are past their retention. The ledger and the bus deliver such records again after each start.
@@ -111,12 +111,12 @@ impl Batch {
     }
 }
 
-fn all<T, U>(records: &[T], take: impl Fn(&T) -> Option<U>) -> Vec<U> {
+fn convert_all<T, U>(records: &[T], take: impl Fn(&T) -> Option<U>) -> Vec<U> {
     let taken: Vec<_> = records.iter().filter_map(take).collect();
     let lost = records.len() - taken.len();
     if lost > 0 {
         metrics::counter!("picket_store_unreadable_records_total").increment(lost as u64);
-        tracing::error!(lost, "records cannot be stored: they cannot be read back without their secrets");
+        tracing::error!(lost, "dropped records that cannot be deserialized after redaction");
     }
     taken
 }

@@ -13,15 +13,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 
 /// Maximum number of passages that each of the two searches, by words and by meaning, contributes.
-const FOUND_MAX: usize = 16;
+const RESULTS_MAX: usize = 16;
 /// Maximum number of passages per document that the search by words contributes.
 const PER_DOCUMENT_MAX: usize = 3;
 /// Maximum number of words of a query that are looked up.
-const ASKED_MAX: usize = 48;
+const QUERY_WORDS_MAX: usize = 48;
 /// Words in at least this many documents are ignored, because they distinguish little.
-const WITH_WORD_MAX: usize = 2_000;
+const DOCUMENT_FREQUENCY_MAX: usize = 2_000;
 /// Number of embeddings that are in memory at once while all are compared.
-const COMPARED_AT_ONCE: usize = 2_000;
+const COMPARE_BATCH_SIZE: usize = 2_000;
 
 const PUT_DOCUMENT: &str = "
     INSERT INTO documents (id, added_at, body) VALUES ($1, $2, $3)
@@ -47,7 +47,7 @@ const EMBEDDINGS: &str = "
     ORDER BY document, number LIMIT 2000";
 
 /// Statements on a database, for the parts of the store that are the same on both.
-pub trait Rows: Send + Sync {
+pub trait SqlBackend: Send + Sync {
     /// Returns the rows of a query.
     fn rows(&self, statement: Statement) -> impl Future<Output = PortResult<Vec<Vec<Cell>>>> + Send;
     /// Runs statements in one transaction.
@@ -108,7 +108,7 @@ fn remove(id: &DocumentId) -> impl Iterator<Item = Statement> {
     REMOVE.into_iter().map(move |sql| Statement { sql, cells: vec![text(id.as_str())] })
 }
 
-pub async fn put(store: &impl Rows, document: &TeamDocument, passages: &[TeamPassage]) -> PortResult<()> {
+pub async fn put(store: &impl SqlBackend, document: &TeamDocument, passages: &[TeamPassage]) -> PortResult<()> {
     let id = || text(document.id.as_str());
     let mut statements: Vec<_> = remove(&document.id).collect();
     statements.push(Statement { sql: PUT_DOCUMENT, cells: vec![id(), Cell::Number(document.added_at.0), body(document)] });
@@ -129,34 +129,34 @@ pub async fn put(store: &impl Rows, document: &TeamDocument, passages: &[TeamPas
 }
 
 /// Replaces the record of a document and leaves its passages.
-pub async fn update(store: &impl Rows, document: &TeamDocument) -> PortResult<()> {
+pub async fn update(store: &impl SqlBackend, document: &TeamDocument) -> PortResult<()> {
     let cells = vec![text(document.id.as_str()), Cell::Number(document.added_at.0), body(document)];
     store.run(vec![Statement { sql: PUT_DOCUMENT, cells }]).await
 }
 
-pub async fn take_out(store: &impl Rows, id: &DocumentId) -> PortResult<bool> {
+pub async fn delete(store: &impl SqlBackend, id: &DocumentId) -> PortResult<bool> {
     let was_there = document(store, id).await?.is_some();
     store.run(remove(id).collect()).await?;
     Ok(was_there)
 }
 
-pub async fn list(store: &impl Rows, after: &DocumentId, max: u32) -> PortResult<Vec<TeamDocument>> {
+pub async fn list(store: &impl SqlBackend, after: &DocumentId, max: u32) -> PortResult<Vec<TeamDocument>> {
     let cells = vec![text(after.as_str()), Cell::Number(max.into())];
     let rows = store.rows(Statement { sql: DOCUMENTS, cells }).await?;
     rows.into_iter().map(|row| read(&Row(row).text(0)?)).collect()
 }
 
-pub async fn document(store: &impl Rows, id: &DocumentId) -> PortResult<Option<TeamDocument>> {
+pub async fn document(store: &impl SqlBackend, id: &DocumentId) -> PortResult<Option<TeamDocument>> {
     let rows = store.rows(Statement { sql: DOCUMENT, cells: vec![text(id.as_str())] }).await?;
     rows.into_iter().next().map(|row| read(&Row(row).text(0)?)).transpose()
 }
 
 /// Returns the passages that share rare words with a query, and those whose meaning is most similar. The caller ranks them.
-pub async fn find(store: &impl Rows, query: &str, embedding: Option<&ShortVector>) -> PortResult<Vec<FoundPassage>> {
+pub async fn find(store: &impl SqlBackend, query: &str, embedding: Option<&ShortVector>) -> PortResult<Vec<FoundPassage>> {
     let asked = words(query);
     let mut keys: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
     if let Some(embedding) = embedding {
-        let nearest = match store.nearest(embedding, FOUND_MAX).await? {
+        let nearest = match store.nearest(embedding, RESULTS_MAX).await? {
             Some(nearest) => nearest,
             None => compare_all(store, embedding).await?,
         };
@@ -184,14 +184,14 @@ pub async fn find(store: &impl Rows, query: &str, embedding: Option<&ShortVector
 }
 
 /// Returns the documents that share the rarest words with a query.
-async fn documents_with(store: &impl Rows, asked: &BTreeMap<String, i64>) -> PortResult<BTreeSet<String>> {
+async fn documents_with(store: &impl SqlBackend, asked: &BTreeMap<String, i64>) -> PortResult<BTreeSet<String>> {
     let mut scores: BTreeMap<String, f64> = BTreeMap::new();
-    for word in asked.keys().take(ASKED_MAX) {
+    for word in asked.keys().take(QUERY_WORDS_MAX) {
         let rows = store.rows(Statement { sql: WITH_WORD, cells: vec![text(word.as_str())] }).await?;
-        if rows.len() >= WITH_WORD_MAX {
+        if rows.len() >= DOCUMENT_FREQUENCY_MAX {
             continue;
         }
-        let rarity = (1.0 + WITH_WORD_MAX as f64 / rows.len().max(1) as f64).ln();
+        let rarity = (1.0 + DOCUMENT_FREQUENCY_MAX as f64 / rows.len().max(1) as f64).ln();
         for row in rows {
             let row = Row(row);
             let count = row.number(1)? as f64;
@@ -200,11 +200,11 @@ async fn documents_with(store: &impl Rows, asked: &BTreeMap<String, i64>) -> Por
     }
     let mut best: Vec<_> = scores.into_iter().collect();
     best.sort_by(|a, b| b.1.total_cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
-    Ok(best.into_iter().take(FOUND_MAX).map(|(id, _)| id).collect())
+    Ok(best.into_iter().take(RESULTS_MAX).map(|(id, _)| id).collect())
 }
 
 /// Returns the number, the text and the embedding of each passage. Embeddings stay text, because only few of them are needed.
-async fn passages(store: &impl Rows, id: &str) -> PortResult<Vec<(i64, TeamPassage, String)>> {
+async fn passages(store: &impl SqlBackend, id: &str) -> PortResult<Vec<(i64, TeamPassage, String)>> {
     let rows = store.rows(Statement { sql: PASSAGES, cells: vec![text(id)] }).await?;
     let passage = |row| {
         let row = Row(row);
@@ -221,20 +221,20 @@ fn with_most_words(passages: &[(i64, TeamPassage, String)], asked: &BTreeMap<Str
 }
 
 /// Compares an embedding with all others, a part at a time.
-async fn compare_all(store: &impl Rows, asked: &ShortVector) -> PortResult<Vec<PassageKey>> {
+async fn compare_all(store: &impl SqlBackend, asked: &ShortVector) -> PortResult<Vec<PassageKey>> {
     let mut best: Vec<(f64, PassageKey)> = Vec::new();
     let mut after = (String::new(), -1);
     loop {
         let cells = vec![text(after.0.as_str()), Cell::Number(after.1), Cell::Number(asked.dimension() as i64)];
         let rows = store.rows(Statement { sql: EMBEDDINGS, cells }).await?;
-        let is_last = rows.len() < COMPARED_AT_ONCE;
+        let is_last = rows.len() < COMPARE_BATCH_SIZE;
         for row in rows {
             let row = Row(row);
             after = (row.text(0)?, row.number(1)?);
             best.push((asked.cosine(&vector(&row.text(2)?)?), after.clone()));
         }
         best.sort_by(|a, b| b.0.total_cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
-        best.truncate(FOUND_MAX);
+        best.truncate(RESULTS_MAX);
         if is_last {
             return Ok(best.into_iter().map(|(_, key)| key).collect());
         }
@@ -255,14 +255,14 @@ impl Row {
     fn text(&self, column: usize) -> PortResult<String> {
         match self.0.get(column) {
             Some(Cell::Text(text)) => Ok(text.clone()),
-            other => Err(damaged(format!("column {column} holds {other:?} and no text"))),
+            other => Err(damaged(format!("column {column} contains {other:?}; expected text"))),
         }
     }
 
     fn number(&self, column: usize) -> PortResult<i64> {
         match self.0.get(column) {
             Some(Cell::Number(number)) => Ok(*number),
-            other => Err(damaged(format!("column {column} holds {other:?} and no number"))),
+            other => Err(damaged(format!("column {column} contains {other:?}; expected a number"))),
         }
     }
 }

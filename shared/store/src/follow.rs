@@ -1,7 +1,7 @@
-//! Reads new records from the ledger and the bus, and passes them to the keeper.
+//! Reads new records from the ledger and the bus, and passes them to the owner.
 
 use crate::decision::Batch;
-use crate::keeper::Keeper;
+use crate::owner::StoreOwner;
 use crate::port::Store;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, Coordinator, PortResult};
@@ -11,14 +11,14 @@ const ENDED_MAX: usize = 10_000;
 /// Maximum number of pages of changes per step. The limit leaves time for queries and other work.
 const PAGES_MAX: usize = 16;
 /// Maximum number of ledger entries per batch.
-const ENTRIES_AT_ONCE: usize = 100;
+const ENTRIES_PER_BATCH: usize = 100;
 /// Maximum number of incidents per batch.
-const INCIDENTS_AT_ONCE: usize = 50;
+const INCIDENTS_PER_BATCH: usize = 50;
 /// Maximum size of an incident record. The follower ignores larger records, because no incident is that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 /// Number of steps after which the follower reads the bus from the beginning again. A bus that was set up anew restarts its revision
 /// numbers, so the follower would otherwise miss the first messages.
-const STEPS_UNTIL_ANEW: u32 = 600;
+const STEPS_PER_RESCAN: u32 = 600;
 
 /// The read positions in the ledger and on the bus. After a start, the follower reads both from the beginning, so it misses no record that
 /// they still hold.
@@ -30,20 +30,20 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Reads the new records once. A position advances only after the keeper has accepted the records.
+    /// Reads the new records once. A position advances only after the owner has accepted the records.
     ///
     /// # Errors
-    /// Returns an error if the ledger or the bus does not answer, if the keeper does not accept a batch, or if the store does not accept
+    /// Returns an error if the ledger or the bus does not answer, if the owner does not accept a batch, or if the store does not accept
     /// the batches in the journal. Call the function again after an error.
-    pub async fn step<S: Store>(&mut self, ledger: &impl Coordinator, bus: &impl Bus, keeper: &Keeper<S>) -> PortResult<()> {
-        // An error here does not end the step, because the keeper accepts records without its database.
-        let caught_up = keeper.catch_up().await;
-        let followed = self.follow_ledger(ledger, keeper).await;
-        self.follow_bus(bus, keeper).await?;
+    pub async fn step<S: Store>(&mut self, ledger: &impl Coordinator, bus: &impl Bus, owner: &StoreOwner<S>) -> PortResult<()> {
+        // An error here does not end the step, because the owner accepts records without its database.
+        let caught_up = owner.catch_up().await;
+        let followed = self.follow_ledger(ledger, owner).await;
+        self.follow_bus(bus, owner).await?;
         followed.and(caught_up)
     }
 
-    async fn follow_ledger<S: Store>(&mut self, ledger: &impl Coordinator, keeper: &Keeper<S>) -> PortResult<()> {
+    async fn follow_ledger<S: Store>(&mut self, ledger: &impl Coordinator, owner: &StoreOwner<S>) -> PortResult<()> {
         for _ in 0..PAGES_MAX {
             let page = ledger.watch(self.ledger, 0).await?;
             let entries = if page.compacted {
@@ -54,25 +54,25 @@ impl Follower {
             if entries.is_empty() && page.revision == self.ledger {
                 break;
             }
-            for some in entries.chunks(ENTRIES_AT_ONCE) {
-                keeper.keep(Batch::of_entries(some)).await?;
+            for chunk in entries.chunks(ENTRIES_PER_BATCH) {
+                owner.write(Batch::from_entries(chunk)).await?;
             }
             self.ledger = page.revision;
         }
         Ok(())
     }
 
-    async fn follow_bus<S: Store>(&mut self, bus: &impl Bus, keeper: &Keeper<S>) -> PortResult<()> {
+    async fn follow_bus<S: Store>(&mut self, bus: &impl Bus, owner: &StoreOwner<S>) -> PortResult<()> {
         self.steps += 1;
-        if self.steps >= STEPS_UNTIL_ANEW {
+        if self.steps >= STEPS_PER_RESCAN {
             (self.steps, self.incidents) = (0, 0);
         }
-        let words = bus.latest(IncidentRecord::TOPIC_PREFIX, self.incidents).await?;
-        for some in words.chunks(INCIDENTS_AT_ONCE) {
-            let readable = some.iter().filter(|word| word.value.len() <= RECORD_BYTES_MAX);
-            let records: Vec<IncidentRecord> = readable.filter_map(|word| serde_json::from_slice(&word.value).ok()).collect();
-            keeper.keep(Batch::of_incidents(&records)).await?;
-            self.incidents = some.iter().map(|word| word.revision).max().unwrap_or(self.incidents);
+        let messages = bus.latest(IncidentRecord::TOPIC_PREFIX, self.incidents).await?;
+        for chunk in messages.chunks(INCIDENTS_PER_BATCH) {
+            let readable = chunk.iter().filter(|message| message.value.len() <= RECORD_BYTES_MAX);
+            let records: Vec<IncidentRecord> = readable.filter_map(|message| serde_json::from_slice(&message.value).ok()).collect();
+            owner.write(Batch::from_incidents(&records)).await?;
+            self.incidents = chunk.iter().map(|message| message.revision).max().unwrap_or(self.incidents);
         }
         Ok(())
     }

@@ -12,16 +12,16 @@ use std::path::PathBuf;
 pub struct Journal {
     path: PathBuf,
     bytes_max: u64,
-    open: Option<Open>,
+    open: Option<OpenFile>,
 }
 
 #[derive(Debug)]
-struct Open {
+struct OpenFile {
     file: File,
     /// Size of all complete lines, in bytes.
     written: u64,
     /// Size of the lines that the database has already stored, in bytes.
-    taken: u64,
+    consumed: u64,
 }
 
 impl Journal {
@@ -37,8 +37,8 @@ impl Journal {
 
     /// Returns the size of the batches that are not yet in the database, in bytes. Returns 0 before the file is first opened.
     #[must_use]
-    pub fn waiting(&self) -> u64 {
-        self.open.as_ref().map_or(0, |open| open.written - open.taken)
+    pub fn pending_bytes(&self) -> u64 {
+        self.open.as_ref().map_or(0, |open| open.written - open.consumed)
     }
 
     /// Appends a batch. `Ok` means that the batch is durable.
@@ -51,7 +51,7 @@ impl Journal {
         let mut line = serde_json::to_vec(batch).expect("records are plain data");
         line.push(b'\n');
         let bytes_max = self.bytes_max;
-        let open = self.opened()?;
+        let open = self.ensure_open()?;
         if open.written + line.len() as u64 > bytes_max {
             return Err(PortError::Full { what, retry_after_ms: 5_000 });
         }
@@ -68,7 +68,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns the oldest waiting batch and its size in bytes. Pass the size to [`Self::taken`] after the database has stored the batch.
+    /// Returns the oldest waiting batch and its size in bytes. Pass the size to [`Self::consume`] after the database has stored the batch.
     /// Moves damaged lines to a file beside the journal.
     ///
     /// # Errors
@@ -76,12 +76,12 @@ impl Journal {
     pub fn first(&mut self) -> PortResult<Option<(Batch, u64)>> {
         loop {
             let what = self.what();
-            let open = self.opened()?;
-            if open.taken == open.written {
+            let open = self.ensure_open()?;
+            if open.consumed == open.written {
                 return Ok(None);
             }
             let mut line = Vec::new();
-            let read = open.file.seek(SeekFrom::Start(open.taken)).and_then(|_| BufReader::new(&open.file).read_until(b'\n', &mut line));
+            let read = open.file.seek(SeekFrom::Start(open.consumed)).and_then(|_| BufReader::new(&open.file).read_until(b'\n', &mut line));
             read.map_err(|error| PortError::Unavailable { what: what.clone(), why: error.to_string() })?;
             match serde_json::from_slice(&line) {
                 Ok(batch) => return Ok(Some((batch, line.len() as u64))),
@@ -90,7 +90,7 @@ impl Journal {
                     tracing::error!(%error, to = %aside.display(), "a line of the store's journal is damaged and was moved");
                     let moved = OpenOptions::new().create(true).append(true).open(aside).and_then(|mut file| file.write_all(&line));
                     moved.map_err(|error| PortError::Unavailable { what, why: error.to_string() })?;
-                    self.taken(line.len() as u64)?;
+                    self.consume(line.len() as u64)?;
                 }
             }
         }
@@ -101,13 +101,13 @@ impl Journal {
     ///
     /// # Errors
     /// Returns `Unavailable` if the file cannot be changed.
-    pub fn taken(&mut self, bytes: u64) -> PortResult<()> {
+    pub fn consume(&mut self, bytes: u64) -> PortResult<()> {
         let what = self.what();
-        let open = self.opened()?;
-        open.taken += bytes;
-        if open.taken == open.written {
+        let open = self.ensure_open()?;
+        open.consumed += bytes;
+        if open.consumed == open.written {
             open.file.set_len(0).map_err(|error| PortError::Unavailable { what, why: error.to_string() })?;
-            (open.written, open.taken) = (0, 0);
+            (open.written, open.consumed) = (0, 0);
         }
         Ok(())
     }
@@ -116,7 +116,7 @@ impl Journal {
         format!("the store's journal {}", self.path.display())
     }
 
-    fn opened(&mut self) -> PortResult<&mut Open> {
+    fn ensure_open(&mut self) -> PortResult<&mut OpenFile> {
         let open = match self.open.take() {
             Some(open) => open,
             None => self.open_file().map_err(|error| PortError::Unavailable { what: self.what(), why: error.to_string() })?,
@@ -124,7 +124,7 @@ impl Journal {
         Ok(self.open.insert(open))
     }
 
-    fn open_file(&self) -> std::io::Result<Open> {
+    fn open_file(&self) -> std::io::Result<OpenFile> {
         make_folder(&self.path)?;
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&self.path)?;
         file.try_lock().map_err(|_| std::io::Error::new(ErrorKind::ResourceBusy, "another process uses it"))?;
@@ -138,7 +138,7 @@ impl Journal {
             line.clear();
         }
         file.set_len(written)?;
-        Ok(Open { file, written, taken: 0 })
+        Ok(OpenFile { file, written, consumed: 0 })
     }
 }
 
@@ -148,7 +148,7 @@ mod tests {
     use crate::tests::records::decisions;
 
     #[test]
-    fn what_waits_survives_a_crash_in_the_middle_of_a_line() {
+    fn survives_crash_during_append() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new/journal");
         let mut journal = Journal::new(&path, 1 << 20);
@@ -160,18 +160,18 @@ mod tests {
         let mut journal = Journal::new(&path, 1 << 20);
         let (first, bytes) = journal.first().unwrap().unwrap();
         assert_eq!(first, decisions(0..2));
-        journal.taken(bytes).unwrap();
+        journal.consume(bytes).unwrap();
         journal.append(&decisions(3..4)).unwrap();
         for expected in [decisions(2..3), decisions(3..4)] {
             let (batch, bytes) = journal.first().unwrap().unwrap();
             assert_eq!(batch, expected);
-            journal.taken(bytes).unwrap();
+            journal.consume(bytes).unwrap();
         }
-        assert_eq!((journal.first().unwrap(), journal.waiting(), std::fs::metadata(&path).unwrap().len()), (None, 0, 0));
+        assert_eq!((journal.first().unwrap(), journal.pending_bytes(), std::fs::metadata(&path).unwrap().len()), (None, 0, 0));
     }
 
     #[test]
-    fn a_full_journal_refuses_and_keeps_what_it_has() {
+    fn full_journal_rejects_new_batches() {
         let folder = tempfile::tempdir().unwrap();
         let size = serde_json::to_vec(&decisions(0..1)).unwrap().len() as u64 + 1;
         let mut journal = Journal::new(folder.path().join("journal"), size + 10);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_line_does_not_hold_up_the_others() {
+    fn skips_damaged_line() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("journal");
         std::fs::write(&path, "rubbish\n").unwrap();
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn two_processes_do_not_share_one() {
+    fn rejects_second_process() {
         let folder = tempfile::tempdir().unwrap();
         let mut first = Journal::new(folder.path().join("journal"), 1 << 20);
         first.append(&decisions(0..1)).unwrap();

@@ -1,7 +1,7 @@
 //! Long-term storage for decisions, incidents and the team's runbooks. The store keeps records longer than the ledger and the bus do.
 //!
 //! The port [`Store`] has two implementations: SQLite and PostgreSQL. One process owns the store. It reads the ledger and the bus
-//! ([`Follower`]), writes the records ([`Keeper`]) and answers queries from other processes.
+//! ([`Follower`]), writes the records ([`StoreOwner`]) and answers queries from other processes.
 //!
 //! The store serves as evidence only. No component reads it to decide whether an action is allowed.
 
@@ -11,9 +11,9 @@ mod decision;
 mod documents;
 mod follow;
 mod journal;
-mod keeper;
+mod owner;
 mod migrations;
-mod place;
+mod location;
 mod port;
 mod postgres;
 mod question;
@@ -22,19 +22,19 @@ mod shadow;
 mod sql;
 mod sqlite;
 
-pub use confirmation::{Confirmation, SignerOf};
+pub use confirmation::{Confirmation, SignatureVerifier};
 pub use copy::{CopiedTable, copy};
 pub use decision::{Batch, Decision};
-pub use documents::{Rows, TeamDocument, supports};
+pub use documents::{SqlBackend, TeamDocument, supports};
 pub use follow::Follower;
 pub use journal::Journal;
-pub use keeper::{Keeper, KeeperStatus};
+pub use owner::{StoreOwner, OwnerStatus};
 pub use migrations::NEWEST;
-pub use place::{AnyStore, Place};
-pub use port::{DecisionQuery, IncidentQuery, KeptDecision, Pruned, Retention, Store, StoreStatus, TableStatus};
+pub use location::{AnyStore, StoreLocation};
+pub use port::{DecisionQuery, IncidentQuery, StoredDecision, Pruned, Retention, Store, StoreStatus, TableStatus};
 pub use postgres::{PostgresSettings, PostgresStore};
 pub use question::{Answer, Question, SUBJECT};
-pub use shadow::{AgentSummary, Instead, Reason, ShadowedAct, csv, summary, utc};
+pub use shadow::{AgentSummary, ActualOutcome, Reason, ShadowedAct, csv, summary, utc};
 pub use sqlite::SqliteStore;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The port of the store. The same conformance tests cover both implementations.
 
 use crate::decision::{Batch, Decision};
-use crate::documents::{self, Rows, TeamDocument};
+use crate::documents::{self, SqlBackend, TeamDocument};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId};
 use picket_core::incident::IncidentStatus;
@@ -14,12 +14,12 @@ use serde::{Deserialize, Serialize};
 use std::future::Future;
 
 /// Stores records. An implementation connects at first use, and reconnects after an error.
-pub trait Store: Rows + Sized {
+pub trait Store: SqlBackend + Sized {
     /// Writes a batch. `Ok` MUST mean that the whole batch is durable. After an error, no record of the batch is visible. Writing the same
     /// batch again changes nothing, and an older state of a record never replaces a newer one.
     fn write(&self, batch: &Batch) -> impl Future<Output = PortResult<()>> + Send;
     /// Returns decisions, newest first.
-    fn decisions(&self, query: &DecisionQuery) -> impl Future<Output = PortResult<Vec<KeptDecision>>> + Send;
+    fn decisions(&self, query: &DecisionQuery) -> impl Future<Output = PortResult<Vec<StoredDecision>>> + Send;
     /// Returns incidents in the order in which they were opened, newest first.
     fn incidents(&self, query: &IncidentQuery) -> impl Future<Output = PortResult<Vec<IncidentRecord>>> + Send;
     /// Removes records that are older than `retention` allows.
@@ -40,7 +40,7 @@ pub trait Store: Rows + Sized {
     }
     /// Removes a document. Returns false if it was not there.
     fn remove_document(&self, id: &DocumentId) -> impl Future<Output = PortResult<bool>> + Send {
-        documents::take_out(self, id)
+        documents::delete(self, id)
     }
     /// Returns a document without its passages.
     fn document(&self, id: &DocumentId) -> impl Future<Output = PortResult<Option<TeamDocument>>> + Send {
@@ -83,7 +83,7 @@ pub struct IncidentQuery {
 
 /// A decision with related data from the store.
 #[derive(Clone, Debug, PartialEq)]
-pub struct KeptDecision {
+pub struct StoredDecision {
     pub decision: Decision,
     /// The diagnosis that led to the decision. `None` if the store never received the diagnosis.
     pub diagnosis: Option<Diagnosis>,

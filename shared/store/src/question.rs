@@ -2,7 +2,7 @@
 
 use crate::confirmation::Confirmation;
 use crate::documents::TeamDocument;
-use crate::keeper::KeeperStatus;
+use crate::owner::OwnerStatus;
 use crate::port::Pruned;
 use crate::shadow::ShadowedAct;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId};
@@ -67,7 +67,7 @@ pub enum Question {
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub enum Answer {
     Status {
-        status: KeeperStatus,
+        status: OwnerStatus,
     },
     Pruned {
         pruned: Pruned,
@@ -99,7 +99,7 @@ pub enum Answer {
     },
 }
 
-/// Limits the records to those that fit into one answer, but keeps at least one. Returns the place of the last record if there may be more.
+/// Limits the records to those that fit into one answer, but keeps at least one. Returns the key of the last record if there may be more.
 pub fn page<T: Serialize, P>(mut records: Vec<T>, asked: u32, place: impl Fn(&T) -> P) -> (Vec<T>, Option<P>) {
     let mut bytes = 0;
     let fits = |record: &T| {
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_ends_where_an_answer_is_full() {
+    fn page_respects_size_limit() {
         let small = vec!["a".to_owned(), "b".to_owned()];
         assert_eq!(page(small.clone(), 3, String::clone), (small.clone(), None));
         assert_eq!(page(small.clone(), 2, String::clone), (small, Some("b".to_owned())));

@@ -1,6 +1,6 @@
 //! Actions that agents in Observe would have taken, and what happened instead.
 
-use crate::port::KeptDecision;
+use crate::port::StoredDecision;
 use picket_core::cause::Cause;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
@@ -30,7 +30,7 @@ pub struct ShadowedAct {
     pub incident: IncidentId,
     /// The evidence of the diagnosis that led to the action. `None` if the store never received the diagnosis.
     pub evidence: Option<Vec<Reason>>,
-    pub instead: Instead,
+    pub instead: ActualOutcome,
 }
 
 /// One piece of evidence.
@@ -44,7 +44,7 @@ pub struct Reason {
 /// What happened instead of the action, as far as the store knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "known", rename_all = "snake_case")]
-pub enum Instead {
+pub enum ActualOutcome {
     /// People changed the workload themselves.
     ChangedByPeople {
         /// The change in words, for example `rolled it back`.
@@ -62,19 +62,19 @@ pub enum Instead {
 
 const NOT_KNOWN: &str = "not known";
 
-impl fmt::Display for Instead {
+impl fmt::Display for ActualOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ChangedByPeople { what, agrees: true } => write!(f, "people did the same: {what}"),
             Self::ChangedByPeople { what, agrees: false } => write!(f, "people did something else: {what}"),
-            Self::Ended { after_s } => write!(f, "it ended after {}, why is not known", length(*after_s)),
-            Self::StillOpen => f.write_str("it goes on"),
+            Self::Ended { after_s } => write!(f, "it ended after {}, reason unknown", format_duration(*after_s)),
+            Self::StillOpen => f.write_str("still open"),
             Self::Nothing => f.write_str(NOT_KNOWN),
         }
     }
 }
 
-fn length(s: i64) -> String {
+fn format_duration(s: i64) -> String {
     match s {
         ..120 => format!("{s} s"),
         120..7_200 => format!("{} min", s / 60),
@@ -85,13 +85,13 @@ fn length(s: i64) -> String {
 
 impl ShadowedAct {
     #[must_use]
-    pub fn of(kept: KeptDecision) -> Self {
-        let KeptDecision { decision, diagnosis, incident } = kept;
+    pub fn of(stored: StoredDecision) -> Self {
+        let StoredDecision { decision, diagnosis, incident } = stored;
         let instead = match (&decision.by_others, incident) {
-            (Some(evidence), _) => Instead::ChangedByPeople { what: evidence.what.clone(), agrees: evidence.agrees },
-            (None, Some((IncidentStatus::Resolved, at))) => Instead::Ended { after_s: at.since_ms(decision.made_at).max(0) / 1000 },
-            (None, Some((IncidentStatus::Open, _))) => Instead::StillOpen,
-            (None, None) => Instead::Nothing,
+            (Some(evidence), _) => ActualOutcome::ChangedByPeople { what: evidence.what.clone(), agrees: evidence.agrees },
+            (None, Some((IncidentStatus::Resolved, at))) => ActualOutcome::Ended { after_s: at.since_ms(decision.made_at).max(0) / 1000 },
+            (None, Some((IncidentStatus::Open, _))) => ActualOutcome::StillOpen,
+            (None, None) => ActualOutcome::Nothing,
         };
         let proposal = decision.proposal;
         Self {
@@ -132,8 +132,8 @@ pub fn summary(acts: &[ShadowedAct]) -> BTreeMap<AgentKind, AgentSummary> {
         let of_agent = agents.entry(act.agent).or_default();
         of_agent.acts += 1;
         *match act.instead {
-            Instead::ChangedByPeople { agrees: true, .. } => &mut of_agent.same,
-            Instead::ChangedByPeople { agrees: false, .. } => &mut of_agent.other,
+            ActualOutcome::ChangedByPeople { agrees: true, .. } => &mut of_agent.same,
+            ActualOutcome::ChangedByPeople { agrees: false, .. } => &mut of_agent.other,
             _ => &mut of_agent.not_known,
         } += 1;
     }
@@ -176,27 +176,27 @@ pub fn utc(at: Timestamp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::records::kept;
+    use crate::tests::records::stored;
     use picket_core::foreign::ForeignEvidence;
 
     #[test]
-    fn what_nobody_saw_is_not_known() {
-        let act = |kept| ShadowedAct::of(kept);
-        let alone = act(kept(1));
+    fn reports_unobserved_outcome_as_unknown() {
+        let act = |stored| ShadowedAct::of(stored);
+        let alone = act(stored(1));
         assert_eq!((alone.instead.to_string().as_str(), &alone.evidence), ("not known", &None));
         let made_at = alone.at;
-        let ended = KeptDecision { incident: Some((IncidentStatus::Resolved, made_at.plus_ms(720_000))), ..kept(1) };
-        assert_eq!(act(ended).instead.to_string(), "it ended after 12 min, why is not known");
-        let mut helped = kept(1);
+        let ended = StoredDecision { incident: Some((IncidentStatus::Resolved, made_at.plus_ms(720_000))), ..stored(1) };
+        assert_eq!(act(ended).instead.to_string(), "it ended after 12 min, reason unknown");
+        let mut helped = stored(1);
         helped.decision.by_others =
             Some(ForeignEvidence { agrees: true, what: "rolled it back".into(), by: "kubectl".into(), at: made_at });
-        let acts = [act(kept(1)), act(helped)];
+        let acts = [act(stored(1)), act(helped)];
         let counted = summary(&acts)[&acts[0].agent];
         assert_eq!(counted, AgentSummary { acts: 2, same: 1, other: 0, not_known: 1 });
         let lines: Vec<_> = csv(&acts).lines().map(str::to_owned).collect();
         assert_eq!(lines.len(), 3);
         assert!(lines[1].ends_with(",not known") && lines[2].ends_with(",people did the same: rolled it back"), "{lines:?}");
-        assert!(lines[1].contains(",not known,inc-"), "an unknown saving is no 0: {}", lines[1]);
+        assert!(lines[1].contains(",not known,inc-"), "an unknown saving must not appear as 0: {}", lines[1]);
     }
 
     #[test]

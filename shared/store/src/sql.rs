@@ -1,7 +1,7 @@
 //! The SQL statements for both databases, and the conversion of their parameters and rows.
 
 use crate::decision::{Batch, Decision};
-use crate::port::{DecisionQuery, IncidentQuery, KeptDecision, Retention};
+use crate::port::{DecisionQuery, IncidentQuery, StoredDecision, Retention};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{PortError, PortResult};
@@ -58,7 +58,7 @@ pub const INCIDENTS: &str = "
     ORDER BY opened_at DESC, id DESC LIMIT $5";
 
 /// Maximum number of rows that one `DELETE` statement removes. The limit keeps the statements short, because writes wait for them.
-pub const PRUNED_AT_ONCE: u64 = 5_000;
+pub const PRUNE_BATCH_SIZE: u64 = 5_000;
 pub const PRUNE_DECISIONS: &str =
     "DELETE FROM decisions WHERE (id, made_at) IN (SELECT id, made_at FROM decisions WHERE made_at < $1 LIMIT 5000)";
 pub const PRUNE_INPUTS: &str = "
@@ -79,7 +79,7 @@ fn text(value: impl ToString) -> Cell {
 }
 
 /// Returns the JSON name of a unit variant.
-fn word(value: &impl Serialize) -> Cell {
+fn variant_name(value: &impl Serialize) -> Cell {
     text(serde_json::to_value(value).ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default())
 }
 
@@ -100,8 +100,8 @@ fn put_decision(d: &Decision) -> Statement {
         text(&d.id),
         Cell::Number(d.made_at.0),
         Cell::Number(d.changed_at.0),
-        word(&d.state),
-        word(&d.agent),
+        variant_name(&d.state),
+        variant_name(&d.agent),
         text(&d.incident),
         text(service),
         body(d),
@@ -115,8 +115,8 @@ fn put_incident(record: &IncidentRecord) -> Vec<Statement> {
         text(&incident.id),
         Cell::Number(incident.opened_at.0),
         Cell::Number(incident.updated_at.0),
-        word(&incident.status),
-        word(&incident.agent),
+        variant_name(&incident.status),
+        variant_name(&incident.agent),
         text(&incident.service),
         body(record),
     ];
@@ -133,8 +133,8 @@ pub fn decisions(query: &DecisionQuery) -> Statement {
         Cell::Number(query.since.0),
         Cell::Number(before),
         text(id),
-        query.state.as_ref().map_or_else(|| text(""), word),
-        query.agent.as_ref().map_or_else(|| text(""), word),
+        query.state.as_ref().map_or_else(|| text(""), variant_name),
+        query.agent.as_ref().map_or_else(|| text(""), variant_name),
         Cell::Number(query.max.into()),
     ];
     Statement { sql: DECISIONS, cells }
@@ -156,9 +156,9 @@ pub fn prunes(retention: &Retention, now: Timestamp) -> [(&'static str, i64); 3]
 /// A row of [`DECISIONS`].
 pub type DecisionRow = (String, Option<String>, Option<String>, Option<i64>);
 
-pub fn kept_decision((decision, diagnosis, status, changed_at): DecisionRow) -> PortResult<KeptDecision> {
-    let status: Option<IncidentStatus> = status.map(|word| read(&format!("\"{word}\""))).transpose()?;
-    Ok(KeptDecision {
+pub fn stored_decision((decision, diagnosis, status, changed_at): DecisionRow) -> PortResult<StoredDecision> {
+    let status: Option<IncidentStatus> = status.map(|variant_name| read(&format!("\"{variant_name}\""))).transpose()?;
+    Ok(StoredDecision {
         decision: read(&decision)?,
         diagnosis: diagnosis.as_deref().map(read).transpose()?,
         incident: status.zip(changed_at.map(Timestamp)),

@@ -1,9 +1,9 @@
 //! The SQLite implementation of the store. It is the default, for a mesh whose dashboard has a disk.
 
 use crate::decision::Batch;
-use crate::documents::Rows;
+use crate::documents::SqlBackend;
 use crate::migrations::{self, NEWEST, VERSIONS};
-use crate::port::{DecisionQuery, IncidentQuery, KeptDecision, Pruned, Retention, Store, StoreStatus, TableStatus};
+use crate::port::{DecisionQuery, IncidentQuery, StoredDecision, Pruned, Retention, Store, StoreStatus, TableStatus};
 use crate::sql::{self, Cell, Statement};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{PortError, PortResult};
@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Maximum time that a writer waits for the write of another process.
-const BUSY: Duration = Duration::from_secs(5);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for one call.
 const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -47,7 +47,7 @@ impl SqliteStore {
         Self { path: Arc::new(path.into()), clock, writer: Slot::default(), reader: Slot::default() }
     }
 
-    async fn with<T: Send + 'static>(
+    async fn with_connection<T: Send + 'static>(
         &self,
         slot: &Slot,
         work: impl FnOnce(&mut Connection) -> Result<T, Failure> + Send + 'static,
@@ -107,7 +107,7 @@ fn unavailable(path: &Path, why: &dyn std::fmt::Display) -> PortError {
 fn open(path: &Path, now: Timestamp) -> Result<Connection, Failure> {
     make_folder(path).map_err(|error| unavailable(path, &error))?;
     let mut connection = Connection::open(path)?;
-    connection.busy_timeout(BUSY)?;
+    connection.busy_timeout(BUSY_TIMEOUT)?;
     connection.execute_batch(SETTINGS)?;
     // Skips the migration if the schema is up to date, because a migration locks the file.
     if version(&connection).is_none_or(|version| version != NEWEST) {
@@ -131,7 +131,7 @@ fn migrate(connection: &mut Connection, wanted: i64, now: Timestamp) -> Result<i
     let transaction = Transaction::new(connection, TransactionBehavior::Immediate)?;
     transaction.execute_batch(VERSIONS)?;
     let current: i64 = transaction.query_row(sql::VERSION, [], |row| row.get(0))?;
-    if let Some(why) = migrations::refuse(current, wanted) {
+    if let Some(why) = migrations::refusal_reason(current, wanted) {
         return Err(PortError::Refused { what: "the store".to_owned(), why }.into());
     }
     transaction.execute_batch(&migrations::between(current, wanted, now.0))?;
@@ -162,9 +162,9 @@ fn table(connection: &Connection, sql: &str) -> Result<TableStatus, Failure> {
     Ok(TableStatus { records: records.unsigned_abs(), oldest: oldest.map(Timestamp), newest: newest.map(Timestamp) })
 }
 
-impl Rows for SqliteStore {
+impl SqlBackend for SqliteStore {
     async fn rows(&self, Statement { sql, cells }: Statement) -> PortResult<Vec<Vec<Cell>>> {
-        self.with(&self.reader, move |connection| {
+        self.with_connection(&self.reader, move |connection| {
             let mut statement = connection.prepare_cached(sql)?;
             let columns = statement.column_count();
             let cell = |row: &rusqlite::Row<'_>, column| match row.get_ref(column)? {
@@ -178,7 +178,7 @@ impl Rows for SqliteStore {
     }
 
     async fn run(&self, statements: Vec<Statement>) -> PortResult<()> {
-        self.with(&self.writer, move |connection| write(connection, &statements)).await
+        self.with_connection(&self.writer, move |connection| write(connection, &statements)).await
     }
 }
 
@@ -187,19 +187,19 @@ impl Store for SqliteStore {
         self.run(sql::writes(batch)).await
     }
 
-    async fn decisions(&self, query: &DecisionQuery) -> PortResult<Vec<KeptDecision>> {
+    async fn decisions(&self, query: &DecisionQuery) -> PortResult<Vec<StoredDecision>> {
         let Statement { sql, cells } = sql::decisions(query);
-        self.with(&self.reader, move |connection| {
+        self.with_connection(&self.reader, move |connection| {
             let mut statement = connection.prepare_cached(sql)?;
             let rows = statement.query_map(params_from_iter(&cells), |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?)))?;
-            rows.map(|row| Ok(sql::kept_decision(row?)?)).collect()
+            rows.map(|row| Ok(sql::stored_decision(row?)?)).collect()
         })
         .await
     }
 
     async fn incidents(&self, query: &IncidentQuery) -> PortResult<Vec<IncidentRecord>> {
         let Statement { sql, cells } = sql::incidents(query);
-        self.with(&self.reader, move |connection| {
+        self.with_connection(&self.reader, move |connection| {
             let mut statement = connection.prepare_cached(sql)?;
             let rows = statement.query_map(params_from_iter(&cells), |row| row.get::<_, String>(0))?;
             rows.map(|row| Ok(sql::read(&row?)?)).collect()
@@ -211,19 +211,19 @@ impl Store for SqliteStore {
         let mut removed = [0_u64; 3];
         for ((sql, before), removed) in sql::prunes(retention, now).into_iter().zip(&mut removed) {
             loop {
-                let rows = self.with(&self.writer, move |connection| Ok(connection.execute(sql, [before])? as u64)).await?;
+                let rows = self.with_connection(&self.writer, move |connection| Ok(connection.execute(sql, [before])? as u64)).await?;
                 *removed += rows;
-                if rows < sql::PRUNED_AT_ONCE {
+                if rows < sql::PRUNE_BATCH_SIZE {
                     break;
                 }
             }
         }
-        self.with(&self.writer, |connection| Ok(connection.execute_batch("PRAGMA incremental_vacuum")?)).await?;
+        self.with_connection(&self.writer, |connection| Ok(connection.execute_batch("PRAGMA incremental_vacuum")?)).await?;
         Ok(Pruned { decisions: removed[0], incidents: removed[2] })
     }
 
     async fn status(&self) -> PortResult<StoreStatus> {
-        self.with(&self.reader, |connection| {
+        self.with_connection(&self.reader, |connection| {
             let number = |sql: &str| connection.query_row(sql, [], |row| row.get::<_, i64>(0));
             Ok(StoreStatus {
                 schema: number(sql::VERSION)?,
@@ -243,7 +243,7 @@ impl Store for SqliteStore {
         // Uses a separate connection, because `open` migrates to the newest version.
         let task = tokio::task::spawn_blocking(move || {
             let migrated = Connection::open(&*path).map_err(Failure::from).and_then(|mut connection| {
-                connection.busy_timeout(BUSY)?;
+                connection.busy_timeout(BUSY_TIMEOUT)?;
                 connection.execute_batch(SETTINGS)?;
                 migrate(&mut connection, version, now)
             });

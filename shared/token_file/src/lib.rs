@@ -18,10 +18,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 /// Minimum time between two checks of the file.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A file that has not changed for this long is complete, even if its writer does not replace it
 /// atomically.
-const WRITTEN_AFTER: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Maximum size of the file. Real tokens are much shorter.
 const BYTES_MAX: u64 = 64 << 10;
 
@@ -36,14 +36,14 @@ pub struct TokenFileError {
 /// A token that is kept up to date from a file. `Debug` does not print the token.
 pub struct TokenFile {
     path: PathBuf,
-    held: Mutex<Held>,
+    cached: Mutex<CachedToken>,
 }
 
-struct Held {
+struct CachedToken {
     token: Arc<str>,
     /// The version of the file that was last read; `None` if it may have been incomplete.
     version: Option<Version>,
-    looked_at: Option<Instant>,
+    checked_at: Option<Instant>,
 }
 
 /// Identifies a version of the file. It changes when the file is written to or replaced.
@@ -63,8 +63,8 @@ impl Version {
     /// be ahead, so a time far in the future also counts as old.
     fn is_complete(&self, now: SystemTime) -> bool {
         match now.duration_since(self.modified) {
-            Ok(age) => age >= WRITTEN_AFTER,
-            Err(ahead) => ahead.duration() >= WRITTEN_AFTER,
+            Ok(age) => age >= SETTLE_TIME,
+            Err(ahead) => ahead.duration() >= SETTLE_TIME,
         }
     }
 }
@@ -85,7 +85,7 @@ impl TokenFile {
         match read(&path) {
             Ok((version, token)) => {
                 let version = version.filter(|version| version.is_complete(SystemTime::now()));
-                Ok(Self { path, held: Mutex::new(Held { token, version, looked_at: None }) })
+                Ok(Self { path, cached: Mutex::new(CachedToken { token, version, checked_at: None }) })
             }
             Err(why) => Err(TokenFileError { path, why }),
         }
@@ -94,50 +94,50 @@ impl TokenFile {
     /// Returns the current token.
     #[must_use]
     pub fn current(&self) -> Arc<str> {
-        let mut held = self.held();
-        if held.looked_at.is_none_or(|at| at.elapsed() >= LOOK_EVERY) {
-            held.looked_at = Some(Instant::now());
-            self.look(&mut held, SystemTime::now(), false);
+        let mut cached = self.cached();
+        if cached.checked_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL) {
+            cached.checked_at = Some(Instant::now());
+            self.refresh(&mut cached, SystemTime::now(), false);
         }
-        held.token.clone()
+        cached.token.clone()
     }
 
     /// Returns another token after `refused` was refused. `None` if the file contains no other.
     #[must_use]
     pub fn in_place_of(&self, refused: &str) -> Option<Arc<str>> {
-        let mut held = self.held();
-        if *held.token == *refused {
-            self.look(&mut held, SystemTime::now(), true);
+        let mut cached = self.cached();
+        if *cached.token == *refused {
+            self.refresh(&mut cached, SystemTime::now(), true);
         }
-        (*held.token != *refused).then(|| held.token.clone())
+        (*cached.token != *refused).then(|| cached.token.clone())
     }
 
-    fn held(&self) -> MutexGuard<'_, Held> {
+    fn cached(&self) -> MutexGuard<'_, CachedToken> {
         // The values are consistent even if another thread panicked while holding the lock.
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads the file if it has changed. If that fails, the last token stays in use, because a file
     /// may be missing while it is replaced, and some files are removed after they were read.
-    fn look(&self, held: &mut Held, now: SystemTime, is_refused: bool) {
+    fn refresh(&self, cached: &mut CachedToken, now: SystemTime, is_refused: bool) {
         let Ok(version) = std::fs::metadata(&self.path).and_then(|metadata| Version::of(&metadata)) else { return };
-        if !version.is_complete(now) || (held.version == Some(version) && !is_refused) {
+        if !version.is_complete(now) || (cached.version == Some(version) && !is_refused) {
             return;
         }
         match read(&self.path) {
             // The file changed while it was read. The next check reads it again.
             Ok((seen, _)) if seen != Some(version) => {}
             Ok((_, token)) => {
-                if held.token != token {
+                if cached.token != token {
                     tracing::info!(file = %self.path.display(), "a new token was read");
                 }
-                (held.token, held.version) = (token, Some(version));
+                (cached.token, cached.version) = (token, Some(version));
             }
             Err(why) => {
-                if held.version != Some(version) {
-                    tracing::warn!(file = %self.path.display(), why, "the file holds no token now; the last one is kept");
+                if cached.version != Some(version) {
+                    tracing::warn!(file = %self.path.display(), why, "the file contains no valid token; keeping the previous one");
                 }
-                held.version = Some(version);
+                cached.version = Some(version);
             }
         }
     }
@@ -156,7 +156,7 @@ fn read(path: &Path) -> Result<(Option<Version>, Arc<str>), String> {
         return Err(format!("is longer than {BYTES_MAX} bytes, too long for a token"));
     }
     let text = text::decode(&bytes).map_err(|error| error.to_string())?;
-    let token = word(&text).ok_or("holds no token: one word of printable ASCII")?;
+    let token = word(&text).ok_or("holds no token: expected one word of printable ASCII")?;
     Ok((Some(before).filter(|before| version(&file).is_ok_and(|after| after == *before)), token.into()))
 }
 

@@ -29,7 +29,7 @@ enum Decimal {
     Point,
     Comma,
     /// Every comma could be a decimal comma or a thousands separator.
-    Unclear,
+    Ambiguous,
 }
 
 impl Table {
@@ -40,12 +40,12 @@ impl Table {
     pub fn parse(text: &str) -> Result<Self, TableError> {
         let text = text.trim_start_matches('\u{feff}');
         // A line such as `sep=;` before the header names the separator. Excel supports such lines.
-        let (told, body) = match text.split_once('\n') {
+        let (declared, body) = match text.split_once('\n') {
             Some((first, rest)) if first.len() == 5 && first.starts_with("sep=") => (first.chars().last(), rest),
             _ => (None, text),
         };
-        let first_line = if told.is_some() { 2 } else { 1 };
-        let rows = rows(body, told.unwrap_or_else(|| separator(body)), first_line)?;
+        let first_line = if declared.is_some() { 2 } else { 1 };
+        let rows = rows(body, declared.unwrap_or_else(|| separator(body)), first_line)?;
         let decimal = decimal(&rows);
         Ok(Self { rows, decimal })
     }
@@ -56,12 +56,12 @@ impl Table {
     /// Returns an error if the cell is not a number, or if its separators are ambiguous.
     pub fn number(&self, cell: &str) -> Result<f64, String> {
         let cell = cell.trim();
-        let unclear = || format!("`{cell}` may be a fraction or have thousands separated: write it with a point, or without separators");
+        let unclear = || format!("`{cell}` is ambiguous: use a decimal point and no thousands separators");
         match self.decimal {
             Decimal::Comma if cell.contains('.') => Err(unclear()),
-            Decimal::Comma => cell.replacen(',', ".", 1).parse().map_err(|_| format!("`{cell}` is no number")),
-            Decimal::Unclear if cell.contains(',') => Err(unclear()),
-            Decimal::Point | Decimal::Unclear => cell.parse().map_err(|_| format!("`{cell}` is no number")),
+            Decimal::Comma => cell.replacen(',', ".", 1).parse().map_err(|_| format!("`{cell}` is not a number")),
+            Decimal::Ambiguous if cell.contains(',') => Err(unclear()),
+            Decimal::Point | Decimal::Ambiguous => cell.parse().map_err(|_| format!("`{cell}` is not a number")),
         }
     }
 }
@@ -116,7 +116,7 @@ fn rows(text: &str, separator: char, first_line: usize) -> Result<Vec<Row>, Tabl
         }
     }
     if let Some(line) = quote {
-        return Err(TableError { line, why: "a quote begins a cell there, and none ends it".to_owned() });
+        return Err(TableError { line, why: "a quoted cell has no closing quote".to_owned() });
     }
     cells.push(cell);
     rows.push(Row { line: begins, cells });
@@ -137,7 +137,7 @@ fn decimal(rows: &[Row]) -> Decimal {
         if fraction.len() != 3 {
             return Decimal::Comma;
         }
-        found = Decimal::Unclear;
+        found = Decimal::Ambiguous;
     }
     found
 }
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_save_a_table_gives_the_same_cells() {
+    fn parses_all_export_formats() {
         let plain = cells("at,value\n1,x y\n");
         for text in [
             "at;value\r\n1;x y\r\n",
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_know_their_lines_and_columns() {
+    fn reports_lines_and_columns() {
         let table = Table::parse("sep=;\n\n Timestamp ;VALUE\n\"a\nb\";1\nc;2\n").unwrap();
         assert_eq!(table.rows.iter().map(|row| row.line).collect::<Vec<_>>(), [3, 4, 6]);
         assert_eq!((table.rows[0].column("timestamp"), table.rows[0].column("value"), table.rows[0].column("x")), (Some(0), Some(1), None));
@@ -175,12 +175,12 @@ mod tests {
     }
 
     #[test]
-    fn a_comma_in_a_number_is_read_as_the_whole_table_says() {
+    fn infers_decimal_comma_from_whole_table() {
         let number = |text: &str, cell: &str| Table::parse(text).unwrap().number(cell);
         assert_eq!(number("a;b\n1;2,5\n1;1,234\n", "1,234"), Ok(1.234));
         assert_eq!(number("a,b\n1,2.5\n", " 2.5 "), Ok(2.5));
         assert!(number("a;b\n1;1,234\n", "1,234").unwrap_err().contains("thousands"), "1.234 or 1234");
         assert!(number("a;b\n1;2,5\n1;1.234\n", "1.234").is_err(), "1.234 or 1234");
-        assert!(number("a,b\n1,x\n", "x").unwrap_err().contains("`x` is no number"));
+        assert!(number("a,b\n1,x\n", "x").unwrap_err().contains("`x` is not a number"));
     }
 }

@@ -5,12 +5,12 @@ use std::path::Path;
 
 /// The reason why bytes are not valid text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotText {
+pub enum DecodeError {
     /// The bytes are not valid UTF-8. Old Windows programs often write other encodings.
-    #[error("is no UTF-8 text from byte {byte} on (line {line}): save it as UTF-8")]
+    #[error("is not valid UTF-8 at byte {byte} (line {line}): save it as UTF-8")]
     Utf8 { byte: usize, line: usize },
     /// The bytes start like UTF-16, but are not valid UTF-16.
-    #[error("begins as UTF-16 text and is none: save it as UTF-8")]
+    #[error("looks like UTF-16 but is invalid: save it as UTF-8")]
     Utf16,
 }
 
@@ -18,7 +18,7 @@ pub enum NotText {
 ///
 /// # Errors
 /// Returns an error if the bytes are neither UTF-8 nor UTF-16.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     let text = match bytes {
         [0xff, 0xfe, rest @ ..] => Cow::Owned(utf16(rest, u16::from_le_bytes)?),
         [0xfe, 0xff, rest @ ..] => Cow::Owned(utf16(rest, u16::from_be_bytes)?),
@@ -39,18 +39,18 @@ pub fn read_text(path: impl AsRef<Path>) -> std::io::Result<String> {
     decode(&bytes).map(Cow::into_owned).map_err(|error| std::io::Error::new(std::io::ErrorKind::InvalidData, error))
 }
 
-fn utf8(bytes: &[u8]) -> Result<&str, NotText> {
+fn utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
     std::str::from_utf8(bytes).map_err(|error| {
         let byte = error.valid_up_to();
-        NotText::Utf8 { byte, line: 1 + bytes[..byte].iter().filter(|b| **b == b'\n').count() }
+        DecodeError::Utf8 { byte, line: 1 + bytes[..byte].iter().filter(|b| **b == b'\n').count() }
     })
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
     let pairs = bytes.chunks_exact(2);
     let is_whole = pairs.remainder().is_empty();
     let text: Result<String, _> = char::decode_utf16(pairs.map(|pair| unit([pair[0], pair[1]]))).collect();
-    text.ok().filter(|_| is_whole).ok_or(NotText::Utf16)
+    text.ok().filter(|_| is_whole).ok_or(DecodeError::Utf16)
 }
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_way_to_save_a_text_gives_the_same() {
+    fn decodes_all_encodings_and_line_ends() {
         let text = "{\"a\": \"é\",\n\"b\": 1}\n";
         let wide = |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
         let (little, big) = (wide(u16::to_le_bytes), wide(u16::to_be_bytes));
@@ -79,12 +79,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_place() {
-        assert_eq!(decode(b"ab\nc\xff"), Err(NotText::Utf8 { byte: 4, line: 2 }));
-        assert_eq!(decode(b"\xff\xfe{\0\0"), Err(NotText::Utf16));
+    fn reports_position_of_invalid_text() {
+        assert_eq!(decode(b"ab\nc\xff"), Err(DecodeError::Utf8 { byte: 4, line: 2 }));
+        assert_eq!(decode(b"\xff\xfe{\0\0"), Err(DecodeError::Utf16));
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("ansi.csv");
         std::fs::write(&file, b"name\nCaf\xe9\n").unwrap();
-        assert_eq!(read_text(&file).unwrap_err().to_string(), "is no UTF-8 text from byte 8 on (line 2): save it as UTF-8");
+        assert_eq!(read_text(&file).unwrap_err().to_string(), "is not valid UTF-8 at byte 8 (line 2): save it as UTF-8");
     }
 }

@@ -10,19 +10,19 @@ use std::pin::pin;
 use tokio_postgres::{Client, Error, Row};
 
 /// Numbers the incoming rows, so that they can be read back in the same order.
-const PLACE: &str = "incoming_place";
+const POSITION_COLUMN: &str = "incoming_place";
 
 impl PostgresStore {
     /// Writes rows that are not there yet, reads all of them back and compares them.
     pub(crate) async fn copy_in(&self, table: &Table, rows: &[Vec<Cell>]) -> PortResult<CopiedTable> {
-        self.within(async {
-            let mut client = self.take(&self.writer).await?;
-            let (copied, stored) = copy_in(&mut client, table, rows).await.map_err(|error| self.failed(&error))?;
+        self.with_deadline(async {
+            let mut client = self.checkout(&self.writer).await?;
+            let (copied, stored) = copy_in(&mut client, table, rows).await.map_err(|error| self.port_error(&error))?;
             *self.writer.lock().await = Some(client);
             let unequal = rows.iter().zip(&stored).filter(|(row, stored)| row != stored).count() as u64;
             let known = rows.len() as u64 - copied;
             if stored.len() != rows.len() || unequal > known {
-                let why = format!("{} of {} rows of {} came back with other contents", unequal, rows.len(), table.name);
+                let why = format!("{} of {} rows of {} differ after copying", unequal, rows.len(), table.name);
                 return Err(PortError::Damaged { what: self.what(), why });
             }
             Ok(CopiedTable { name: table.name.to_owned(), copied, same: known - unequal, different: unequal })
@@ -38,16 +38,16 @@ async fn copy_in(client: &mut Client, table: &Table, rows: &[Vec<Cell>]) -> Resu
     let transaction = client.transaction().await?;
     let incoming = format!(
         "CREATE TEMPORARY TABLE incoming ON COMMIT DROP AS SELECT {columns} FROM {name} WITH NO DATA;
-         ALTER TABLE incoming ADD COLUMN {PLACE} BIGINT"
+         ALTER TABLE incoming ADD COLUMN {POSITION_COLUMN} BIGINT"
     );
     transaction.batch_execute(&incoming).await?;
-    let mut sink = pin!(transaction.copy_in(&format!("COPY incoming ({columns}, {PLACE}) FROM STDIN")).await?);
+    let mut sink = pin!(transaction.copy_in(&format!("COPY incoming ({columns}, {POSITION_COLUMN}) FROM STDIN")).await?);
     sink.send(Cursor::new(lines(rows))).await?;
     sink.as_mut().finish().await?;
     let insert = format!("INSERT INTO {name} ({columns}) SELECT {columns} FROM incoming ON CONFLICT DO NOTHING");
     let copied = transaction.execute(&insert, &[]).await?;
     let qualified: Vec<_> = columns.split(", ").map(|column| format!("t.{column}")).collect();
-    let stored = format!("SELECT {} FROM incoming JOIN {name} t USING ({key}) ORDER BY incoming.{PLACE}", qualified.join(", "));
+    let stored = format!("SELECT {} FROM incoming JOIN {name} t USING ({key}) ORDER BY incoming.{POSITION_COLUMN}", qualified.join(", "));
     let stored = transaction.query(&stored, &[]).await?.iter().map(cells).collect::<Result<_, _>>()?;
     transaction.commit().await?;
     Ok((copied, stored))

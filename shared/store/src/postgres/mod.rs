@@ -8,9 +8,9 @@ mod settings;
 pub use settings::PostgresSettings;
 
 use crate::decision::Batch;
-use crate::documents::{PassageKey, Rows};
+use crate::documents::{PassageKey, SqlBackend};
 use crate::migrations::{self, NEWEST, VERSIONS};
-use crate::port::{DecisionQuery, IncidentQuery, KeptDecision, Pruned, Retention, Store, StoreStatus, TableStatus};
+use crate::port::{DecisionQuery, IncidentQuery, StoredDecision, Pruned, Retention, Store, StoreStatus, TableStatus};
 use crate::sql::{self, Cell, Statement};
 use crate::sqlite::Clock;
 use futures::future::try_join_all;
@@ -62,25 +62,25 @@ impl PostgresStore {
         format!("the store at {}", self.settings.place())
     }
 
-    fn failed(&self, error: &Error) -> PortError {
+    fn port_error(&self, error: &Error) -> PortError {
         // The client's error text omits the message of the server.
         let why = error.as_db_error().map_or_else(|| text_of(error), |db| format!("{} ({})", db.message(), db.code().code()));
         PortError::Unavailable { what: self.what(), why }
     }
 
-    async fn within<T: Send>(&self, call: impl Future<Output = PortResult<T>> + Send) -> PortResult<T> {
+    async fn with_deadline<T: Send>(&self, call: impl Future<Output = PortResult<T>> + Send) -> PortResult<T> {
         tokio::time::timeout(DEADLINE, call).await.unwrap_or_else(|_| Err(PortError::Timeout { what: self.what() }))
     }
 
-    async fn take(&self, slot: &Slot) -> PortResult<Client> {
+    async fn checkout(&self, slot: &Slot) -> PortResult<Client> {
         if let Some(client) = slot.lock().await.take().filter(|client| !client.is_closed()) {
             return Ok(client);
         }
-        let mut client = self.settings.connect().await.map_err(|error| self.failed(&error))?;
-        client.batch_execute(SESSION).await.map_err(|error| self.failed(&error))?;
+        let mut client = self.settings.connect().await.map_err(|error| self.port_error(&error))?;
+        client.batch_execute(SESSION).await.map_err(|error| self.port_error(&error))?;
         // Skips the migration if the schema is up to date, so that a role without the right to create tables can use the store.
-        if version(&client).await.map_err(|error| self.failed(&error))? != NEWEST {
-            self.change(&mut client, NEWEST).await?;
+        if version(&client).await.map_err(|error| self.port_error(&error))? != NEWEST {
+            self.apply_migrations(&mut client, NEWEST).await?;
         }
         if !self.is_indexed.swap(true, Ordering::Relaxed) {
             pgvector::prepare(&client, self.settings.creates_pgvector).await;
@@ -88,30 +88,30 @@ impl PostgresStore {
         Ok(client)
     }
 
-    async fn change(&self, client: &mut Client, wanted: i64) -> PortResult<i64> {
+    async fn apply_migrations(&self, client: &mut Client, wanted: i64) -> PortResult<i64> {
         let changed = async {
             let transaction = client.transaction().await?;
             // The lock makes processes that start at the same time migrate one after the other.
             transaction.batch_execute("SELECT pg_advisory_xact_lock(hashtext('picket store'))").await?;
             transaction.batch_execute(&format!("CREATE SCHEMA IF NOT EXISTS picket; {VERSIONS}")).await?;
             let current: i64 = transaction.query_one(sql::VERSION, &[]).await?.get(0);
-            let refused = migrations::refuse(current, wanted);
+            let refused = migrations::refusal_reason(current, wanted);
             if refused.is_none() {
                 transaction.batch_execute(&migrations::between(current, wanted, (self.clock)().0)).await?;
                 transaction.commit().await?;
             }
             Ok((current, refused))
         };
-        match changed.await.map_err(|error: Error| self.failed(&error))? {
+        match changed.await.map_err(|error: Error| self.port_error(&error))? {
             (current, None) => Ok(current),
             (_, Some(why)) => Err(PortError::Refused { what: self.what(), why }),
         }
     }
 
     async fn query(&self, statement: &Statement) -> PortResult<Vec<Row>> {
-        self.within(async {
-            let client = self.take(&self.reader).await?;
-            let rows = client.query(statement.sql, &values(&statement.cells)).await.map_err(|error| self.failed(&error))?;
+        self.with_deadline(async {
+            let client = self.checkout(&self.reader).await?;
+            let rows = client.query(statement.sql, &values(&statement.cells)).await.map_err(|error| self.port_error(&error))?;
             *self.reader.lock().await = Some(client);
             Ok(rows)
         })
@@ -119,9 +119,9 @@ impl PostgresStore {
     }
 
     async fn remove(&self, sql: &str, before: i64) -> PortResult<u64> {
-        self.within(async {
-            let client = self.take(&self.writer).await?;
-            let rows = client.execute(sql, &[&before]).await.map_err(|error| self.failed(&error))?;
+        self.with_deadline(async {
+            let client = self.checkout(&self.writer).await?;
+            let rows = client.execute(sql, &[&before]).await.map_err(|error| self.port_error(&error))?;
             *self.writer.lock().await = Some(client);
             Ok(rows)
         })
@@ -173,15 +173,15 @@ fn table(row: &Row) -> TableStatus {
     TableStatus { records: row.get::<_, i64>(0).unsigned_abs(), oldest: time(1), newest: time(2) }
 }
 
-impl Rows for PostgresStore {
+impl SqlBackend for PostgresStore {
     async fn rows(&self, statement: Statement) -> PortResult<Vec<Vec<Cell>>> {
-        self.query(&statement).await?.iter().map(|row| bulk::cells(row).map_err(|error| self.failed(&error))).collect()
+        self.query(&statement).await?.iter().map(|row| bulk::cells(row).map_err(|error| self.port_error(&error))).collect()
     }
 
     async fn run(&self, statements: Vec<Statement>) -> PortResult<()> {
-        self.within(async {
-            let mut client = self.take(&self.writer).await?;
-            write(&mut client, &statements).await.map_err(|error| self.failed(&error))?;
+        self.with_deadline(async {
+            let mut client = self.checkout(&self.writer).await?;
+            write(&mut client, &statements).await.map_err(|error| self.port_error(&error))?;
             *self.writer.lock().await = Some(client);
             Ok(())
         })
@@ -189,9 +189,9 @@ impl Rows for PostgresStore {
     }
 
     async fn nearest(&self, embedding: &ShortVector, max: usize) -> PortResult<Option<Vec<PassageKey>>> {
-        self.within(async {
-            let client = self.take(&self.reader).await?;
-            let found = pgvector::nearest(&client, embedding, max).await.map_err(|error| self.failed(&error))?;
+        self.with_deadline(async {
+            let client = self.checkout(&self.reader).await?;
+            let found = pgvector::nearest(&client, embedding, max).await.map_err(|error| self.port_error(&error))?;
             *self.reader.lock().await = Some(client);
             Ok(found)
         })
@@ -204,9 +204,9 @@ impl Store for PostgresStore {
         self.run(sql::writes(batch)).await
     }
 
-    async fn decisions(&self, query: &DecisionQuery) -> PortResult<Vec<KeptDecision>> {
+    async fn decisions(&self, query: &DecisionQuery) -> PortResult<Vec<StoredDecision>> {
         let rows = self.query(&sql::decisions(query)).await?;
-        rows.iter().map(|row| sql::kept_decision((row.get(0), row.get(1), row.get(2), row.get(3)))).collect()
+        rows.iter().map(|row| sql::stored_decision((row.get(0), row.get(1), row.get(2), row.get(3)))).collect()
     }
 
     async fn incidents(&self, query: &IncidentQuery) -> PortResult<Vec<IncidentRecord>> {
@@ -219,7 +219,7 @@ impl Store for PostgresStore {
             loop {
                 let rows = self.remove(sql, before).await?;
                 *removed += rows;
-                if rows < sql::PRUNED_AT_ONCE {
+                if rows < sql::PRUNE_BATCH_SIZE {
                     break;
                 }
             }
@@ -232,7 +232,7 @@ impl Store for PostgresStore {
             WHERE c.relnamespace = 'picket'::regnamespace AND c.relkind = 'r'";
         let one = async |sql: &'static str| {
             let mut rows = self.query(&Statement { sql, cells: Vec::new() }).await?;
-            rows.pop().ok_or_else(|| PortError::Damaged { what: self.what(), why: "a count has no result".to_owned() })
+            rows.pop().ok_or_else(|| PortError::Damaged { what: self.what(), why: "a status query returned no row".to_owned() })
         };
         Ok(StoreStatus {
             schema: one(sql::VERSION).await?.get(0),
@@ -241,16 +241,16 @@ impl Store for PostgresStore {
             decisions: table(&one(sql::COUNT_DECISIONS).await?),
             incidents: table(&one(sql::COUNT_INCIDENTS).await?),
             documents: table(&one(sql::COUNT_DOCUMENTS).await?),
-            pgvector: one(pgvector::IS_THERE).await?.get(0),
+            pgvector: one(pgvector::IS_INSTALLED).await?.get(0),
         })
     }
 
     async fn migrate(&self, version: i64) -> PortResult<i64> {
-        self.within(async {
-            // Uses a separate connection, because `take` migrates to the newest version.
-            let mut client = self.settings.connect().await.map_err(|error| self.failed(&error))?;
-            client.batch_execute(SESSION).await.map_err(|error| self.failed(&error))?;
-            self.change(&mut client, version).await
+        self.with_deadline(async {
+            // Uses a separate connection, because `checkout` migrates to the newest version.
+            let mut client = self.settings.connect().await.map_err(|error| self.port_error(&error))?;
+            client.batch_execute(SESSION).await.map_err(|error| self.port_error(&error))?;
+            self.apply_migrations(&mut client, version).await
         })
         .await
     }

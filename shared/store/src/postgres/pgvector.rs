@@ -7,7 +7,7 @@ use tokio_postgres::{Client, Error};
 /// Dimension of the embeddings of the model that Picket uses. Others are compared without an index.
 const INDEXED_DIMENSION: usize = 384;
 
-pub const IS_THERE: &str = "SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'vector')";
+pub const IS_INSTALLED: &str = "SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'vector')";
 /// The extension can be in any schema, and Picket's search path has only its own.
 const SCHEMA: &str = "
     SELECT quote_ident(n.nspname) FROM pg_extension e JOIN pg_namespace n ON n.oid = e.extnamespace WHERE e.extname = 'vector'";

@@ -17,7 +17,7 @@ use tokio_postgres::{Client, Config, Error, Socket};
 use tokio_rustls::TlsConnector;
 
 /// Timeout for a connection attempt.
-const CONNECT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Connection settings for a PostgreSQL server.
 #[derive(Clone)]
@@ -42,7 +42,7 @@ impl PostgresSettings {
         if let Some(password) = password {
             config.password(password);
         }
-        config.application_name("picket").connect_timeout(CONNECT);
+        config.application_name("picket").connect_timeout(CONNECT_TIMEOUT);
         // By default, the client sends everything unencrypted if the server claims not to support TLS.
         if config.get_ssl_mode() == SslMode::Prefer {
             config.ssl_mode(if config.get_hosts().iter().all(is_local) { SslMode::Disable } else { SslMode::Require });
@@ -104,7 +104,7 @@ impl Tls {
         };
         let (added, _) = roots.add_parsable_certificates(certificates);
         if added == 0 {
-            return Err("no certificate authority is known that could have signed the server's certificate".to_owned());
+            return Err("found no CA certificate with which to verify the server's certificate".to_owned());
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
@@ -114,7 +114,7 @@ impl Tls {
 }
 
 impl MakeTlsConnect<Socket> for Tls {
-    type Stream = Encrypted;
+    type Stream = EncryptedStream;
     type TlsConnect = Handshake;
     type Error = io::Error;
 
@@ -130,33 +130,33 @@ impl MakeTlsConnect<Socket> for Tls {
 pub(super) struct Handshake(Option<(TlsConnector, ServerName<'static>)>);
 
 impl TlsConnect<Socket> for Handshake {
-    type Stream = Encrypted;
+    type Stream = EncryptedStream;
     type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Encrypted>> + Send>>;
+    type Future = Pin<Box<dyn Future<Output = io::Result<EncryptedStream>> + Send>>;
 
     fn connect(self, socket: Socket) -> Self::Future {
         Box::pin(async move {
             let (connector, name) = self.0.ok_or_else(|| io::Error::other("TLS is switched off"))?;
-            Ok(Encrypted(Box::new(connector.connect(name, socket).await?)))
+            Ok(EncryptedStream(Box::new(connector.connect(name, socket).await?)))
         })
     }
 }
 
-pub(super) struct Encrypted(Box<tokio_rustls::client::TlsStream<Socket>>);
+pub(super) struct EncryptedStream(Box<tokio_rustls::client::TlsStream<Socket>>);
 
-impl TlsStream for Encrypted {
+impl TlsStream for EncryptedStream {
     fn channel_binding(&self) -> ChannelBinding {
         ChannelBinding::none()
     }
 }
 
-impl AsyncRead for Encrypted {
+impl AsyncRead for EncryptedStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_read(context, buffer)
     }
 }
 
-impl AsyncWrite for Encrypted {
+impl AsyncWrite for EncryptedStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write(context, bytes)
     }
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_other_machines_need_tls() {
+    fn requires_tls_only_for_remote_hosts() {
         for (address, mode) in [
             ("postgresql://picket@db.example/picket", SslMode::Require),
             ("postgresql://picket@10.0.0.7/picket", SslMode::Require),

@@ -2,7 +2,7 @@
 
 use super::records::{START, decisions, entry, incident};
 use super::{documents, open};
-use crate::{Batch, DecisionQuery, IncidentQuery, KeptDecision, NEWEST, Retention, Store};
+use crate::{Batch, DecisionQuery, IncidentQuery, StoredDecision, NEWEST, Retention, Store};
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
 use picket_core::ledger::EntryState;
@@ -12,20 +12,20 @@ use std::ops::Range;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 /// Number of decisions per batch.
-const AT_ONCE: i64 = 10;
+const BATCH_SIZE: i64 = 10;
 const PLACE: &str = "PICKET_STORE_TEST_PLACE";
 const NUMBERS: &str = "PICKET_STORE_TEST_NUMBERS";
 
 /// Runs all conformance tests. `fresh` creates an empty store with the given name and returns its place.
 pub async fn all(fresh: impl AsyncFn(&str) -> String) {
     two_processes_write_at_once(&fresh("together").await).await;
-    what_was_accepted_survives_a_kill(&fresh("killed").await).await;
+    accepted_batches_survive_kill(&fresh("killed").await).await;
     let place = fresh("records").await;
     newer_states_replace_older_ones(&place).await;
     decisions_come_with_their_inputs(&place).await;
     pages_are_complete(&place).await;
     old_records_are_pruned(&place).await;
-    migrations_lead_back_and_forth(&place).await;
+    migrates_up_and_down(&place).await;
     documents::documents_are_found_after_a_restart(&fresh("documents").await).await;
     documents::the_most_similar_of_many_are_found(&fresh("many").await).await;
 }
@@ -33,7 +33,7 @@ pub async fn all(fresh: impl AsyncFn(&str) -> String) {
 /// A child process that writes decisions, and prints a line after each accepted batch.
 struct Writer {
     child: Child,
-    said: Lines<BufReader<ChildStdout>>,
+    output: Lines<BufReader<ChildStdout>>,
 }
 
 impl Writer {
@@ -45,13 +45,13 @@ impl Writer {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let said = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child, said }
+        let output = BufReader::new(child.stdout.take().unwrap()).lines();
+        Self { child, output }
     }
 
     /// Waits for the next accepted batch, and returns the number below which all decisions were accepted.
     fn accepted(&mut self) -> Option<i64> {
-        self.said.by_ref().map_while(Result::ok).find_map(|line| line.split_once("accepted ")?.1.parse().ok())
+        self.output.by_ref().map_while(Result::ok).find_map(|line| line.split_once("accepted ")?.1.parse().ok())
     }
 }
 
@@ -61,9 +61,9 @@ async fn writes_in_a_process_of_its_own() {
     let Ok(place) = std::env::var(PLACE) else { return };
     let numbers: Vec<i64> = std::env::var(NUMBERS).unwrap().split(' ').map(|n| n.parse().unwrap()).collect();
     let store = open(&place);
-    for first in (numbers[0]..numbers[1]).step_by(AT_ONCE as usize) {
-        store.write(&decisions(first..first + AT_ONCE)).await.unwrap();
-        println!("accepted {}", first + AT_ONCE);
+    for first in (numbers[0]..numbers[1]).step_by(BATCH_SIZE as usize) {
+        store.write(&decisions(first..first + BATCH_SIZE)).await.unwrap();
+        println!("accepted {}", first + BATCH_SIZE);
     }
 }
 
@@ -72,8 +72,8 @@ fn query() -> DecisionQuery {
 }
 
 async fn numbers(store: &impl Store) -> Vec<i64> {
-    let kept = store.decisions(&query()).await.unwrap();
-    kept.iter().rev().map(|k| (k.decision.made_at.0 - START) / 60_000).collect()
+    let stored = store.decisions(&query()).await.unwrap();
+    stored.iter().rev().map(|k| (k.decision.made_at.0 - START) / 60_000).collect()
 }
 
 async fn two_processes_write_at_once(place: &str) {
@@ -85,19 +85,19 @@ async fn two_processes_write_at_once(place: &str) {
     assert_eq!(numbers(&open(place)).await, (0..300).collect::<Vec<_>>());
 }
 
-async fn what_was_accepted_survives_a_kill(place: &str) {
+async fn accepted_batches_survive_kill(place: &str) {
     let mut writer = Writer::start(place, 0..1_000_000);
     for _ in 0..5 {
         writer.accepted().expect("the writer accepts more");
     }
     writer.child.kill().unwrap();
     writer.child.wait().unwrap();
-    let accepted = std::iter::from_fn(|| writer.accepted()).last().unwrap_or(5 * AT_ONCE);
-    let kept = numbers(&open(place)).await;
-    let count = kept.len() as i64;
+    let accepted = std::iter::from_fn(|| writer.accepted()).last().unwrap_or(5 * BATCH_SIZE);
+    let stored = numbers(&open(place)).await;
+    let count = stored.len() as i64;
     assert!(count >= accepted, "{accepted} decisions were accepted, and {count} are there");
     // The store contains only whole batches.
-    assert_eq!((count % AT_ONCE, kept), (0, (0..count).collect()));
+    assert_eq!((count % BATCH_SIZE, stored), (0, (0..count).collect()));
 }
 
 async fn newer_states_replace_older_ones(place: &str) {
@@ -106,15 +106,15 @@ async fn newer_states_replace_older_ones(place: &str) {
     let mut later = entry(0);
     later.state = EntryState::Settled;
     later.history.push((Timestamp(START + 1_000), EntryState::Settled));
-    for batch in [&early, &Batch::of_entries(&[later]), &early] {
+    for batch in [&early, &Batch::from_entries(&[later]), &early] {
         store.write(batch).await.unwrap();
     }
-    let kept = store.decisions(&query()).await.unwrap();
-    assert_eq!(kept.iter().map(|k| k.decision.state).collect::<Vec<_>>(), [EntryState::Settled]);
+    let stored = store.decisions(&query()).await.unwrap();
+    assert_eq!(stored.iter().map(|k| k.decision.state).collect::<Vec<_>>(), [EntryState::Settled]);
     // A new group of coordinators restarts the numbers of its entries.
     let mut again = entry(0);
     again.history[0].0 = Timestamp(START + 30_000);
-    store.write(&Batch::of_entries(&[again])).await.unwrap();
+    store.write(&Batch::from_entries(&[again])).await.unwrap();
     assert_eq!(store.decisions(&query()).await.unwrap().len(), 2);
 }
 
@@ -123,14 +123,14 @@ async fn decisions_come_with_their_inputs(place: &str) {
     store.write(&decisions(1..3)).await.unwrap();
     let mut record = incident(1);
     let led_to_it = record.diagnosis.clone();
-    store.write(&Batch::of_incidents(std::slice::from_ref(&record))).await.unwrap();
+    store.write(&Batch::from_incidents(std::slice::from_ref(&record))).await.unwrap();
     // The store must ignore a diagnosis from after the decision.
     record.diagnosis.as_mut().unwrap().sentence = "it is over".into();
-    store.write(&Batch::of_incidents(std::slice::from_ref(&record))).await.unwrap();
+    store.write(&Batch::from_incidents(std::slice::from_ref(&record))).await.unwrap();
     let of_shadowed =
         DecisionQuery { state: Some(EntryState::Shadowed), agent: Some(AgentKind::Sre), since: Timestamp(START + 60_000), ..query() };
-    let kept = store.decisions(&of_shadowed).await.unwrap();
-    let [second, first] = &kept[..] else { panic!("{kept:?}") };
+    let stored = store.decisions(&of_shadowed).await.unwrap();
+    let [second, first] = &stored[..] else { panic!("{stored:?}") };
     assert_eq!((&second.diagnosis, second.incident), (&None, None));
     assert_eq!((&first.diagnosis, first.incident), (&led_to_it, Some((IncidentStatus::Resolved, record.incident.updated_at))));
     assert_eq!(store.decisions(&DecisionQuery { agent: Some(AgentKind::FinOps), ..query() }).await.unwrap(), []);
@@ -145,13 +145,13 @@ async fn pages_are_complete(place: &str) {
     // Twenty decisions have the same time.
     let mut entries: Vec<_> = (10..30).map(entry).collect();
     entries.iter_mut().for_each(|entry| entry.history[0].0 = Timestamp(START + 3_600_000));
-    store.write(&Batch::of_entries(&entries)).await.unwrap();
+    store.write(&Batch::from_entries(&entries)).await.unwrap();
     let (mut after, mut seen) = (None, Vec::new());
     loop {
         let page = store.decisions(&DecisionQuery { since: Timestamp(START + 3_600_000), after, max: 7, ..query() }).await.unwrap();
-        let Some(KeptDecision { decision, .. }) = page.last() else { break };
+        let Some(StoredDecision { decision, .. }) = page.last() else { break };
         after = Some((decision.made_at, decision.id.clone()));
-        seen.extend(page.into_iter().map(|kept| kept.decision.id));
+        seen.extend(page.into_iter().map(|stored| stored.decision.id));
     }
     let expected: Vec<_> = entries.into_iter().rev().map(|entry| entry.id).collect();
     assert_eq!(seen, expected);
@@ -171,7 +171,7 @@ async fn old_records_are_pruned(place: &str) {
     assert_eq!((after.incidents.records, after.incidents.oldest), (0, None));
 }
 
-async fn migrations_lead_back_and_forth(place: &str) {
+async fn migrates_up_and_down(place: &str) {
     assert_eq!(open(place).migrate(0).await.unwrap(), NEWEST);
     for version in (0..=NEWEST).chain((0..NEWEST).rev()) {
         open(place).migrate(version).await.unwrap();

@@ -1,10 +1,10 @@
-use super::documents::adding;
+use super::documents::sample_document;
 use super::open;
 use super::records::{START, decisions, incident};
 use super::server::PostgresServer;
 use crate::copy::TABLES;
 use crate::sql::{Cell, Statement};
-use crate::{Batch, DecisionQuery, PostgresSettings, PostgresStore, Rows as _, SqliteStore, Store as _, copy};
+use crate::{Batch, DecisionQuery, PostgresSettings, PostgresStore, SqlBackend as _, SqliteStore, Store as _, copy};
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start().await);
     let from = SqliteStore::new(folder.path().join("store.db"), Arc::new(|| Timestamp(START)));
     from.write(&decisions(0..2_500)).await.unwrap();
-    from.write(&Batch::of_incidents(&[incident(1), incident(2)])).await.unwrap();
-    let (document, passages) = adding("odd/text", TEXT, Some(3));
+    from.write(&Batch::from_incidents(&[incident(1), incident(2)])).await.unwrap();
+    let (document, passages) = sample_document("odd/text", TEXT, Some(3));
     from.put_document(&document, &passages).await.unwrap();
 
     let address = server.database("copied").await;

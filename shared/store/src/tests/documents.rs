@@ -2,7 +2,7 @@
 
 use super::open;
 use super::records::START;
-use crate::{Answer, Confirmation, Journal, Keeper, NEWEST, Question, Retention, Store, TeamDocument, supports};
+use crate::{Answer, Confirmation, Journal, StoreOwner, NEWEST, Question, Retention, Store, TeamDocument, supports};
 use picket_core::ids::{DocumentId, Principal};
 use picket_core::time::Timestamp;
 use picket_diagnosis::team::{FoundPassage, ShortVector, TeamPassage, read};
@@ -12,15 +12,15 @@ use std::sync::atomic::{AtomicI64, Ordering};
 const QUEUE: &str = "# Queue\n\n## QueueStuck\nDrain the letters by hand.\n\n## Contacts\nCall Ann.\n";
 const ORDERS: &str = "# OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n";
 
-/// Returns a vector of the length that has an index, which points along one axis.
+/// Returns a vector of the indexed dimension that points along one axis.
 fn axis(number: usize) -> ShortVector {
     let mut vector = vec![0.01; 384];
     vector[number] = 1.0;
     ShortVector::of(&vector)
 }
 
-/// Returns the question that adds a document. Its passages point along the axes from `axis_from` on.
-pub fn adding(id: &str, text: &str, axis_from: Option<usize>) -> (TeamDocument, Vec<TeamPassage>) {
+/// Returns a document and its passages, whose embeddings point along consecutive axes starting at `axis_from`.
+pub fn sample_document(id: &str, text: &str, axis_from: Option<usize>) -> (TeamDocument, Vec<TeamPassage>) {
     let mut read = read(id, text).unwrap();
     if let Some(from) = axis_from {
         read.passages.iter_mut().zip(from..).for_each(|(passage, number)| passage.embedding = Some(axis(number)));
@@ -43,8 +43,8 @@ fn headings(found: &[FoundPassage]) -> Vec<&str> {
 
 /// Writes documents, opens the store again and searches it.
 pub async fn documents_are_found_after_a_restart(place: &str) {
-    let (queue, of_queue) = adding("mail/queue", QUEUE, Some(0));
-    let (orders, of_orders) = adding("shop/orders", ORDERS, None);
+    let (queue, of_queue) = sample_document("mail/queue", QUEUE, Some(0));
+    let (orders, of_orders) = sample_document("shop/orders", ORDERS, None);
     let store = open(place);
     store.put_document(&queue, &of_queue).await.unwrap();
     store.put_document(&orders, &of_orders).await.unwrap();
@@ -52,20 +52,20 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
     let store = open(place);
     assert_eq!(store.documents(&DocumentId::default(), 9).await.unwrap(), [queue.clone(), orders.clone()]);
     assert_eq!(store.documents(&queue.id, 9).await.unwrap(), std::slice::from_ref(&orders));
-    // By words, without the cause, which nobody confirmed.
+    // Keyword search. The cause is omitted because the document is unconfirmed.
     let found = store.find_passages("the order service is crash looping", None).await.unwrap();
     assert_eq!((headings(&found), found[0].passage.cause), (vec!["OrdersCrashLooping"], None));
     let confirmed = TeamDocument { confirmed_by: Some("ann".into()), ..orders };
     store.update_document(&confirmed).await.unwrap();
     let found = store.find_passages("OrdersCrashLooping", None).await.unwrap();
     assert_eq!((found[0].passage.cause, &found[0].passage.remedies), (of_orders[0].cause, &of_orders[0].remedies));
-    // By meaning alone.
+    // Search by embedding only.
     let found = store.find_passages("", Some(&axis(0))).await.unwrap();
     assert_eq!(headings(&found), ["QueueStuck", "Contacts"]);
     assert_eq!(found[0].passage.embedding, Some(axis(0)));
 
     // A new version replaces all of the old one.
-    let (shorter, passages) = adding("mail/queue", "# Queue\nIt is gone.\n", Some(7));
+    let (shorter, passages) = sample_document("mail/queue", "# Queue\nIt is gone.\n", Some(7));
     store.put_document(&shorter, &passages).await.unwrap();
     assert_eq!(headings(&store.find_passages("letters", Some(&axis(0))).await.unwrap()), ["Queue"]);
     assert_eq!((store.remove_document(&queue.id).await.unwrap(), store.remove_document(&queue.id).await.unwrap()), (true, false));
@@ -77,7 +77,7 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
 pub async fn the_most_similar_of_many_are_found(place: &str) {
     let store = open(place);
     for number in 0..60 {
-        let (document, passages) = adding(&format!("many/{number:02}"), "# Note\nSomething.\n", Some(number * 5));
+        let (document, passages) = sample_document(&format!("many/{number:02}"), "# Note\nSomething.\n", Some(number * 5));
         store.put_document(&document, &passages).await.unwrap();
     }
     let mut asked = vec![0.01; 384];
@@ -91,7 +91,7 @@ pub async fn the_most_similar_of_many_are_found(place: &str) {
 }
 
 #[tokio::test]
-async fn a_store_of_the_previous_version_takes_documents() {
+async fn upgrades_schema_for_documents() {
     let folder = tempfile::tempdir().unwrap();
     let place = folder.path().join("store.db").display().to_string();
     let old = open(&place);
@@ -103,14 +103,14 @@ async fn a_store_of_the_previous_version_takes_documents() {
     assert!(!has_documents);
 
     let store = open(&place);
-    let (document, passages) = adding("mail/queue", QUEUE, None);
+    let (document, passages) = sample_document("mail/queue", QUEUE, None);
     store.put_document(&document, &passages).await.unwrap();
     let status = store.status().await.unwrap();
     assert_eq!((status.schema, status.decisions.records, status.documents.records), (NEWEST, 3, 1));
 }
 
 #[tokio::test]
-async fn a_persons_confirmation_holds_until_the_document_supports_something_else() {
+async fn confirmation_lasts_until_supported_actions_change() {
     let folder = tempfile::tempdir().unwrap();
     let retention = Retention { decisions_ms: 1, incidents_ms: 1 };
     let journal = Journal::new(folder.path().join("journal"), 1 << 20);
@@ -118,25 +118,25 @@ async fn a_persons_confirmation_holds_until_the_document_supports_something_else
     let reads = AtomicI64::new(START);
     let clock = move || Timestamp(reads.fetch_add(1, Ordering::Relaxed));
     // A signature here is the signer's name before the statement.
-    let signer_of = |statement: &[u8], signature: &str| match signature.split_once(' ') {
+    let verify_signature = |statement: &[u8], signature: &str| match signature.split_once(' ') {
         Some((name, signed)) if signed.as_bytes() == statement => {
             Ok(if name == "ann" { Principal::Human(name.into()) } else { Principal::Gateway })
         }
         _ => Err("the signature is not of this statement".to_owned()),
     };
-    let keeper = Keeper::new(store, "here".into(), retention, journal, Arc::new(clock), Arc::new(signer_of));
+    let owner = StoreOwner::new(store, "here".into(), retention, journal, Arc::new(clock), Arc::new(verify_signature));
     let put = async |text: &str| {
-        let (document, passages) = adding("shop/orders", text, None);
-        // The keeper must ignore this field.
+        let (document, passages) = sample_document("shop/orders", text, None);
+        // The owner must ignore this field.
         let document = TeamDocument { confirmed_by: Some("mallory".into()), ..document };
-        match keeper.answer(&Question::PutDocument { document, passages }).await {
+        match owner.answer(&Question::PutDocument { document, passages }).await {
             Answer::Document { document } => document,
             other => panic!("{other:?}"),
         }
     };
     let signed = |by: &str, confirmation: &Confirmation| format!("{by} {}", String::from_utf8(confirmation.statement()).unwrap());
     let send =
-        async |confirmation: Confirmation, signature: String| keeper.answer(&Question::ConfirmDocument { confirmation, signature }).await;
+        async |confirmation: Confirmation, signature: String| owner.answer(&Question::ConfirmDocument { confirmation, signature }).await;
     let confirm = async |document: &TeamDocument, by: &str| {
         let confirmation = Confirmation::of(document);
         let signature = signed(by, &confirmation);
@@ -147,7 +147,7 @@ async fn a_persons_confirmation_holds_until_the_document_supports_something_else
     let first = put(ORDERS).await;
     assert_eq!((first.confirmed_by.as_deref(), first.added_at), (None, Timestamp(START)));
     assert!(is_refused(send(Confirmation::of(&first), String::new()).await, "not of this statement"));
-    assert!(is_refused(confirm(&first, "gateway").await, "is no person"));
+    assert!(is_refused(confirm(&first, "gateway").await, "is not a person"));
     assert!(matches!(confirm(&first, "ann").await, Answer::Document { document } if document.confirmed_by.as_deref() == Some("ann")));
     assert_eq!(put(&format!("{ORDERS}Then call Ann.\n")).await.confirmed_by.as_deref(), Some("ann"));
 

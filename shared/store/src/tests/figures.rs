@@ -11,21 +11,21 @@ use std::sync::Arc;
 use std::time::Instant;
 
 const DECISIONS: i64 = 10_000;
-const AT_ONCE: i64 = 100;
+const BATCH_SIZE: i64 = 100;
 const QUERIES: usize = 51;
 
 async fn measure(place: &str) {
     let store = open(place);
     let started = Instant::now();
-    for first in (0..DECISIONS).step_by(AT_ONCE as usize) {
-        store.write(&decisions(first..first + AT_ONCE)).await.unwrap();
+    for first in (0..DECISIONS).step_by(BATCH_SIZE as usize) {
+        store.write(&decisions(first..first + BATCH_SIZE)).await.unwrap();
     }
     let written_per_s = DECISIONS as f64 / started.elapsed().as_secs_f64();
     let bytes = store.status().await.unwrap().size_bytes as i64 / DECISIONS;
     let incidents: Vec<_> = (0..1_000).map(incident).collect();
     let before = store.status().await.unwrap().size_bytes;
     for some in incidents.chunks(50) {
-        store.write(&Batch::of_incidents(some)).await.unwrap();
+        store.write(&Batch::from_incidents(some)).await.unwrap();
     }
     let incident_bytes = (store.status().await.unwrap().size_bytes - before) / 1_000;
     let query = DecisionQuery { since: Timestamp(0), state: Some(EntryState::Shadowed), agent: None, after: None, max: 200 };

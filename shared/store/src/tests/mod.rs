@@ -2,12 +2,12 @@ mod conformance;
 mod copy;
 mod documents;
 mod figures;
-mod keeper;
+mod owner;
 pub mod records;
 mod redaction;
 mod server;
 
-use crate::{AnyStore, NEWEST, Place, PostgresSettings, PostgresStore, SqliteStore, Store as _};
+use crate::{AnyStore, NEWEST, StoreLocation, PostgresSettings, PostgresStore, SqliteStore, Store as _};
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
 use server::PostgresServer;
@@ -17,9 +17,9 @@ use std::sync::Arc;
 fn open(place: &str) -> AnyStore {
     let clock = Arc::new(|| Timestamp(records::START));
     let place = if place.starts_with("postgresql:") {
-        Place::Server(Box::new(PostgresSettings::new(place, None, None).unwrap()))
+        StoreLocation::Server(Box::new(PostgresSettings::new(place, None, None).unwrap()))
     } else {
-        Place::File(place.into())
+        StoreLocation::File(place.into())
     };
     AnyStore::at(place, clock)
 }
@@ -62,7 +62,7 @@ async fn a_newer_schema_is_refused() {
 }
 
 #[test]
-fn an_address_never_leaves_its_password_in_a_text() {
+fn messages_omit_password() {
     let settings = PostgresSettings::new("postgresql://picket:hunter2@127.0.0.1/history", None, None).unwrap();
     assert_eq!(settings.place(), "127.0.0.1, database history");
     for bad in ["postgresql://picket:hunter2@db:port/x", "mysql://picket:hunter2@db/x", "postgresql:///x?nonsense=hunter2"] {
@@ -72,7 +72,7 @@ fn an_address_never_leaves_its_password_in_a_text() {
 }
 
 #[tokio::test]
-async fn tls_needs_a_certificate_for_the_name_that_was_asked_for() {
+async fn tls_verifies_host_name() {
     let server = PostgresServer::start_with_tls("localhost").await;
     let ca_file = server.certificate();
     let open = |host: &str| {

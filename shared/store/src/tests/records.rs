@@ -1,6 +1,6 @@
 //! Sample records in the format of the ledger and the bus.
 
-use crate::{Batch, KeptDecision};
+use crate::{Batch, StoredDecision};
 use picket_core::coordination::LedgerEntry;
 use picket_core::incident_record::IncidentRecord;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ pub fn entry(n: i64) -> LedgerEntry {
 }
 
 pub fn decisions(numbers: Range<i64>) -> Batch {
-    Batch::of_entries(&numbers.map(entry).collect::<Vec<_>>())
+    Batch::from_entries(&numbers.map(entry).collect::<Vec<_>>())
 }
 
 /// Returns the incident that led to entry `n`.
@@ -37,6 +37,6 @@ pub fn incident(n: i64) -> IncidentRecord {
     record
 }
 
-pub fn kept(n: i64) -> KeptDecision {
-    KeptDecision { decision: decisions(n..n + 1).decisions.remove(0), diagnosis: None, incident: None }
+pub fn stored(n: i64) -> StoredDecision {
+    StoredDecision { decision: decisions(n..n + 1).decisions.remove(0), diagnosis: None, incident: None }
 }

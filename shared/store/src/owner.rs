@@ -1,6 +1,6 @@
 //! The owner of the store. It writes batches, buffers them while the database is unavailable, and answers queries.
 
-use crate::confirmation::{Confirmation, SignerOf};
+use crate::confirmation::{Confirmation, SignatureVerifier};
 use crate::decision::Batch;
 use crate::documents::{TeamDocument, supports};
 use crate::journal::Journal;
@@ -23,13 +23,13 @@ use tokio::sync::OwnedMutexGuard;
 const PAGE_MAX: u32 = 200;
 
 /// Writes batches to the store, or to the journal while the store is unavailable.
-pub struct Keeper<S> {
+pub struct StoreOwner<S> {
     store: S,
     /// Human-readable location of the store.
     place: String,
     retention: Retention,
     clock: Clock,
-    signer_of: SignerOf,
+    verify_signature: SignatureVerifier,
     journal: Arc<tokio::sync::Mutex<Journal>>,
     journal_bytes_max: u64,
     waiting: AtomicU64,
@@ -37,13 +37,13 @@ pub struct Keeper<S> {
     trouble: Mutex<Option<String>>,
 }
 
-/// Status of the store and of its keeper.
+/// Status of the store and of its owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeeperStatus {
+pub struct OwnerStatus {
     pub place: String,
-    /// Current time of the keeper's clock. The clock of a demo differs from the users' clocks.
+    /// Current time of the owner's clock. The clock of a demo differs from the users' clocks.
     pub now: Timestamp,
-    /// Schema version that the keeper requires.
+    /// Schema version that the owner requires.
     pub schema_newest: i64,
     pub keep_decisions_ms: i64,
     pub keep_incidents_ms: i64,
@@ -56,16 +56,16 @@ pub struct KeeperStatus {
     pub store: Option<StoreStatus>,
 }
 
-impl<S: Store> Keeper<S> {
+impl<S: Store> StoreOwner<S> {
     #[must_use]
-    pub fn new(store: S, place: String, retention: Retention, journal: Journal, clock: Clock, signer_of: SignerOf) -> Self {
+    pub fn new(store: S, place: String, retention: Retention, journal: Journal, clock: Clock, verify_signature: SignatureVerifier) -> Self {
         let journal_bytes_max = journal.bytes_max();
         Self {
             store,
             place,
             retention,
             clock,
-            signer_of,
+            verify_signature,
             journal: Arc::new(tokio::sync::Mutex::new(journal)),
             journal_bytes_max,
             waiting: AtomicU64::new(0),
@@ -77,21 +77,21 @@ impl<S: Store> Keeper<S> {
     ///
     /// # Errors
     /// Returns an error if neither the store nor the journal accepts the batch. Pass the same batch again after an error.
-    pub async fn keep(&self, batch: Batch) -> PortResult<()> {
+    pub async fn write(&self, batch: Batch) -> PortResult<()> {
         let batch = batch.within(&self.retention, (self.clock)());
         if batch.is_empty() {
             return Ok(());
         }
         let journal = Arc::clone(&self.journal).lock_owned().await;
         // Preserves the order: while older batches wait in the journal, new ones go there too.
-        if journal.waiting() == 0 {
+        if journal.pending_bytes() == 0 {
             let written = self.store.write(&batch).await;
-            self.note(written.as_ref().err());
+            self.record_write_result(written.as_ref().err());
             if written.is_ok() {
                 return Ok(());
             }
         }
-        self.on_disk(journal, move |journal| journal.append(&batch)).await.map(|_| ())
+        self.with_journal(journal, move |journal| journal.append(&batch)).await.map(|_| ())
     }
 
     /// Moves the batches in the journal to the store.
@@ -101,12 +101,12 @@ impl<S: Store> Keeper<S> {
     pub async fn catch_up(&self) -> PortResult<()> {
         let mut journal = Arc::clone(&self.journal).lock_owned().await;
         loop {
-            let (held, first) = self.on_disk(journal, Journal::first).await?;
+            let (held, first) = self.with_journal(journal, Journal::first).await?;
             let Some((batch, bytes)) = first else { return Ok(()) };
             let written = self.store.write(&batch).await;
-            self.note(written.as_ref().err());
+            self.record_write_result(written.as_ref().err());
             written?;
-            (journal, ()) = self.on_disk(held, move |journal| journal.taken(bytes)).await?;
+            (journal, ()) = self.with_journal(held, move |journal| journal.consume(bytes)).await?;
         }
     }
 
@@ -127,8 +127,8 @@ impl<S: Store> Keeper<S> {
                 let since = self.ago(*since_ms);
                 let state = Some(EntryState::Shadowed);
                 let query = DecisionQuery { since, state, agent: *agent, after: after.clone(), max: PAGE_MAX };
-                self.store.decisions(&query).await.map(|kept| {
-                    let acts: Vec<_> = kept.into_iter().map(ShadowedAct::of).collect();
+                self.store.decisions(&query).await.map(|stored| {
+                    let acts: Vec<_> = stored.into_iter().map(ShadowedAct::of).collect();
                     let (acts, next) = page(acts, PAGE_MAX, |act| (act.at, act.id.clone()));
                     Answer::ShadowedActs { acts, next }
                 })
@@ -169,9 +169,9 @@ impl<S: Store> Keeper<S> {
     async fn confirm(&self, confirmation: &Confirmation, signature: &str) -> PortResult<Answer> {
         let what = || format!("the document {}", confirmation.id);
         let refuse = |why: &str| Err(PortError::Refused { what: what(), why: why.to_owned() });
-        let person = match (self.signer_of)(&confirmation.statement(), signature) {
+        let person = match (self.verify_signature)(&confirmation.statement(), signature) {
             Ok(Principal::Human(name)) => name,
-            Ok(other) => return refuse(&format!("{other} is no person")),
+            Ok(other) => return refuse(&format!("{other} is not a person")),
             Err(why) => return refuse(&why),
         };
         let Some(known) = self.store.document(&confirmation.id).await? else { return Err(PortError::NotFound { what: what() }) };
@@ -186,10 +186,10 @@ impl<S: Store> Keeper<S> {
         Ok(Answer::Document { document })
     }
 
-    async fn status(&self) -> KeeperStatus {
+    async fn status(&self) -> OwnerStatus {
         let store = self.store.status().await;
         let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        KeeperStatus {
+        OwnerStatus {
             place: self.place.clone(),
             now: (self.clock)(),
             schema_newest: NEWEST,
@@ -207,19 +207,19 @@ impl<S: Store> Keeper<S> {
     }
 
     /// Records the result of a write. Logs a message when writes start to fail, and when they succeed again.
-    fn note(&self, error: Option<&PortError>) {
+    fn record_write_result(&self, error: Option<&PortError>) {
         let now = error.map(ToString::to_string);
         let mut trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
         match (&*trouble, &now) {
-            (None, Some(error)) => tracing::warn!(%error, "the store takes nothing; records wait in its journal"),
-            (Some(_), None) => tracing::info!("the store takes records again"),
+            (None, Some(error)) => tracing::warn!(%error, "cannot write to the store; buffering records in its journal"),
+            (Some(_), None) => tracing::info!("the store accepts writes again"),
             _ => {}
         }
         metrics::gauge!("picket_store_working").set(if now.is_none() { 1.0 } else { 0.0 });
         *trouble = now;
     }
 
-    async fn on_disk<T: Send + 'static>(
+    async fn with_journal<T: Send + 'static>(
         &self,
         mut journal: OwnedMutexGuard<Journal>,
         work: impl FnOnce(&mut Journal) -> PortResult<T> + Send + 'static,
@@ -230,8 +230,8 @@ impl<S: Store> Keeper<S> {
         });
         let panicked = |error| PortError::Unavailable { what: "the store's journal".to_owned(), why: format!("{error}") };
         let (journal, done) = task.await.map_err(panicked)?;
-        self.waiting.store(journal.waiting(), Ordering::Relaxed);
-        metrics::gauge!("picket_store_waiting_bytes").set(journal.waiting() as f64);
+        self.waiting.store(journal.pending_bytes(), Ordering::Relaxed);
+        metrics::gauge!("picket_store_waiting_bytes").set(journal.pending_bytes() as f64);
         Ok((journal, done?))
     }
 }

@@ -1,9 +1,9 @@
-//! Tests of the keeper and the follower, with a fake ledger, a fake bus, and a database that stops and restarts.
+//! Tests of the owner and the follower, with a fake ledger, a fake bus, and a database that stops and restarts.
 
 use super::open;
 use super::records::{START, entry, incident};
 use super::server::PostgresServer;
-use crate::{Answer, Follower, Journal, Keeper, Question, Retention, SqliteStore, Store};
+use crate::{Answer, Follower, Journal, StoreOwner, Question, Retention, SqliteStore, Store};
 use picket_core::action::Digest;
 use picket_core::coordination::{Answer as Decided, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage};
 use picket_core::ids::RequestId;
@@ -45,9 +45,9 @@ impl Coordinator for Ledger {
 }
 
 /// A bus that holds the latest message of each topic.
-struct Words(Vec<IncidentRecord>);
+struct FakeBus(Vec<IncidentRecord>);
 
-impl Bus for Words {
+impl Bus for FakeBus {
     async fn publish(&self, _: &SignalBatch, _: &Digest) -> PortResult<()> {
         Ok(())
     }
@@ -72,49 +72,49 @@ impl Bus for Words {
     }
 }
 
-fn keeper<S: Store>(store: S, journal: &Path) -> Keeper<S> {
+fn new_owner<S: Store>(store: S, journal: &Path) -> StoreOwner<S> {
     let retention = Retention { decisions_ms: 30 * DAY_MS, incidents_ms: 30 * DAY_MS };
     let (journal, clock) = (Journal::new(journal, 1 << 20), Arc::new(|| Timestamp(START + DAY_MS)));
-    Keeper::new(store, "here".into(), retention, journal, clock, Arc::new(|_, _| Err("nobody confirms here".to_owned())))
+    StoreOwner::new(store, "here".into(), retention, journal, clock, Arc::new(|_, _| Err("nobody confirms here".to_owned())))
 }
 
-async fn acts<S: Store>(keeper: &Keeper<S>) -> Vec<String> {
-    match keeper.answer(&Question::ShadowedActs { since_ms: 2 * DAY_MS, agent: None, after: None }).await {
+async fn acts<S: Store>(owner: &StoreOwner<S>) -> Vec<String> {
+    match owner.answer(&Question::ShadowedActs { since_ms: 2 * DAY_MS, agent: None, after: None }).await {
         Answer::ShadowedActs { acts, next: None } => acts.iter().map(|act| format!("{} {}", act.id, act.instead)).collect(),
         other => panic!("{other:?}"),
     }
 }
 
 #[tokio::test]
-async fn decisions_outlive_the_ledger_that_made_them() {
+async fn keeps_decisions_after_ledger_compaction() {
     let folder = tempfile::tempdir().unwrap();
     let store = SqliteStore::new(folder.path().join("store.db"), Arc::new(|| Timestamp(START)));
-    let keeper = keeper(store, &folder.path().join("journal"));
+    let owner = new_owner(store, &folder.path().join("journal"));
     let mut follower = Follower::default();
     let mut ledger = Ledger { entries: vec![entry(1), entry(2)], changes_from: 0 };
-    follower.step(&ledger, &Words(vec![incident(2)]), &keeper).await.unwrap();
+    follower.step(&ledger, &FakeBus(vec![incident(2)]), &owner).await.unwrap();
     // The ledger no longer has all changes since the last step.
     ledger = Ledger { entries: vec![entry(3), entry(4), entry(5)], changes_from: 3 };
-    follower.step(&ledger, &Words(vec![incident(2), incident(3)]), &keeper).await.unwrap();
+    follower.step(&ledger, &FakeBus(vec![incident(2), incident(3)]), &owner).await.unwrap();
     let expected = [
         "act-0001-00000005 not known",
         "act-0001-00000004 not known",
-        "act-0001-00000003 it ended after 10 min, why is not known",
-        "act-0001-00000002 it ended after 10 min, why is not known",
+        "act-0001-00000003 it ended after 10 min, reason unknown",
+        "act-0001-00000002 it ended after 10 min, reason unknown",
         "act-0001-00000001 not known",
     ];
-    assert_eq!(acts(&keeper).await, expected);
+    assert_eq!(acts(&owner).await, expected);
 }
 
 #[tokio::test]
-async fn records_wait_while_the_database_is_away() {
+async fn buffers_records_during_database_outage() {
     let mut server = PostgresServer::start().await;
     let folder = tempfile::tempdir().unwrap();
     let address = server.database("history").await;
-    let mut owner = keeper(open(&address), &folder.path().join("journal"));
+    let mut owner = new_owner(open(&address), &folder.path().join("journal"));
     let mut follower = Follower::default();
-    let words = Words(vec![incident(2)]);
-    follower.step(&Ledger { entries: vec![entry(1)], changes_from: 0 }, &Words(Vec::new()), &owner).await.unwrap();
+    let words = FakeBus(vec![incident(2)]);
+    follower.step(&Ledger { entries: vec![entry(1)], changes_from: 0 }, &FakeBus(Vec::new()), &owner).await.unwrap();
     server.kill();
     // The first step writes the records to the journal. The second step returns an error, because the store does not accept them.
     let ledger = Ledger { entries: vec![entry(1), entry(2)], changes_from: 0 };
@@ -122,12 +122,12 @@ async fn records_wait_while_the_database_is_away() {
     follower.step(&ledger, &words, &owner).await.unwrap_err();
     let Answer::Status { status } = owner.answer(&Question::Status).await else { panic!("no status") };
     assert!(status.waiting_bytes > 0 && status.store.is_none() && status.trouble.is_some(), "{status:?}");
-    // The keeper stops too. The ledger is empty when the keeper starts again.
+    // The owner stops too. The ledger is empty when the owner starts again.
     drop(owner);
     server.restart().await;
-    owner = keeper(open(&address), &folder.path().join("journal"));
-    Follower::default().step(&Ledger { entries: Vec::new(), changes_from: 0 }, &Words(Vec::new()), &owner).await.unwrap();
-    assert_eq!(acts(&owner).await, ["act-0001-00000002 it ended after 10 min, why is not known", "act-0001-00000001 not known"]);
+    owner = new_owner(open(&address), &folder.path().join("journal"));
+    Follower::default().step(&Ledger { entries: Vec::new(), changes_from: 0 }, &FakeBus(Vec::new()), &owner).await.unwrap();
+    assert_eq!(acts(&owner).await, ["act-0001-00000002 it ended after 10 min, reason unknown", "act-0001-00000001 not known"]);
     let Answer::Status { status } = owner.answer(&Question::Status).await else { panic!("no status") };
     assert_eq!((status.waiting_bytes, status.trouble), (0, None));
 }
@@ -136,10 +136,10 @@ async fn records_wait_while_the_database_is_away() {
 async fn pruned_records_do_not_come_back() {
     let folder = tempfile::tempdir().unwrap();
     let store = SqliteStore::new(folder.path().join("store.db"), Arc::new(|| Timestamp(START)));
-    let keeper = keeper(store, &folder.path().join("journal"));
+    let owner = new_owner(store, &folder.path().join("journal"));
     let mut old = entry(1);
     old.history[0].0 = Timestamp(START - 40 * DAY_MS);
-    Follower::default().step(&Ledger { entries: vec![old, entry(2)], changes_from: 0 }, &Words(Vec::new()), &keeper).await.unwrap();
-    let Answer::Status { status } = keeper.answer(&Question::Status).await else { panic!("no status") };
+    Follower::default().step(&Ledger { entries: vec![old, entry(2)], changes_from: 0 }, &FakeBus(Vec::new()), &owner).await.unwrap();
+    let Answer::Status { status } = owner.answer(&Question::Status).await else { panic!("no status") };
     assert_eq!(status.store.unwrap().decisions.records, 1);
 }

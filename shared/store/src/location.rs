@@ -1,8 +1,8 @@
 //! The location of a store, and the selection of its implementation.
 
 use crate::decision::Batch;
-use crate::documents::{PassageKey, Rows};
-use crate::port::{DecisionQuery, IncidentQuery, KeptDecision, Pruned, Retention, Store, StoreStatus};
+use crate::documents::{PassageKey, SqlBackend};
+use crate::port::{DecisionQuery, IncidentQuery, StoredDecision, Pruned, Retention, Store, StoreStatus};
 use crate::postgres::{PostgresSettings, PostgresStore};
 use crate::sql::{Cell, Statement};
 use crate::sqlite::{Clock, SqliteStore};
@@ -15,12 +15,12 @@ use std::path::PathBuf;
 
 /// A SQLite file or a PostgreSQL server.
 #[derive(Clone)]
-pub enum Place {
+pub enum StoreLocation {
     File(PathBuf),
     Server(Box<PostgresSettings>),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for StoreLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => write!(f, "SQLite, {}", path.display()),
@@ -36,17 +36,17 @@ pub enum AnyStore {
 }
 
 impl AnyStore {
-    /// Creates the store for a place. `clock` returns the time that the store records for each migration.
+    /// Creates the store for a location. `clock` returns the time that the store records for each migration.
     #[must_use]
-    pub fn at(place: Place, clock: Clock) -> Self {
+    pub fn at(place: StoreLocation, clock: Clock) -> Self {
         match place {
-            Place::File(path) => Self::Sqlite(SqliteStore::new(path, clock)),
-            Place::Server(settings) => Self::Postgres(PostgresStore::new(*settings, clock)),
+            StoreLocation::File(path) => Self::Sqlite(SqliteStore::new(path, clock)),
+            StoreLocation::Server(settings) => Self::Postgres(PostgresStore::new(*settings, clock)),
         }
     }
 }
 
-impl Rows for AnyStore {
+impl SqlBackend for AnyStore {
     async fn rows(&self, statement: Statement) -> PortResult<Vec<Vec<Cell>>> {
         match self {
             Self::Sqlite(store) => store.rows(statement).await,
@@ -77,7 +77,7 @@ impl Store for AnyStore {
         }
     }
 
-    async fn decisions(&self, query: &DecisionQuery) -> PortResult<Vec<KeptDecision>> {
+    async fn decisions(&self, query: &DecisionQuery) -> PortResult<Vec<StoredDecision>> {
         match self {
             Self::Sqlite(store) => store.decisions(query).await,
             Self::Postgres(store) => store.decisions(query).await,
