@@ -1,8 +1,8 @@
-//! Reads the two ways in which senders write a point in time: RFC 3339 and `YYYY-MM-DD HH:MM:SS` (taken as UTC).
+//! Parses timestamps in RFC 3339 and in the form `YYYY-MM-DD HH:MM:SS`, which is read as UTC.
 
 use picket_core::time::Timestamp;
 
-/// The point that a text names; `None` when it names none.
+/// Returns `None` if the text is not a valid timestamp.
 #[must_use]
 pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
     let text = text.trim();
@@ -31,7 +31,7 @@ pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
     Some(Timestamp(seconds * 1_000 + milliseconds(fraction)?))
 }
 
-/// The clock's text and the zone's offset in seconds; no zone is UTC.
+/// Splits the text into the time of day and the zone offset in seconds. A missing zone means UTC.
 fn split_zone(text: &str) -> Option<(&str, i64)> {
     if let Some(clock) = text.strip_suffix(['Z', 'z']) {
         return Some((clock, 0));
@@ -49,7 +49,7 @@ fn milliseconds(fraction: &str) -> Option<i64> {
     format!("{fraction:0<3}").get(..3)?.parse().ok()
 }
 
-/// Days of the proleptic Gregorian calendar since 1970-01-01: years are counted from March, so that the leap day is the last.
+/// Returns the days since 1970-01-01 in the proleptic Gregorian calendar. The calculation starts each year in March, so that the leap day comes last.
 fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let era = year.div_euclid(400);
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_spellings_are_read() {
+    fn parses_both_formats() {
         for (text, at) in [
             ("1970-01-01 00:00:00", 0),
             ("2015-09-01 13:45:00", 1_441_115_100_000),
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn rejects_invalid_timestamps() {
         for text in ["", "now", "2024-13-01 00:00:00", "2024-01-01 25:00:00", "2024-01-01", "2024-01-01T00:00:00+1", "é024-01-01 00:00:00"]
         {
             assert_eq!(parse_timestamp(text), None, "{text}");

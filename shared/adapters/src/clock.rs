@@ -1,13 +1,13 @@
-//! The run clock: event time, shared by all processes of a run by way of one environment variable.
+//! The clock for event time. All processes of a run share it through an environment variable.
 
 use picket_core::time::Timestamp;
 use std::fmt;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// `event = event0 + (real - real0) * speed`. Speed 1 from now is the wall clock.
+/// Computes event time as `event0 + (real - real0) * speed`. A clock that starts now at speed 1 equals the wall clock.
 ///
-/// It reads the machine's wall clock, not a monotonic one, because processes of one run must agree.
+/// It reads the wall clock instead of a monotonic clock, because all processes of a run must agree on the time.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct RunClock {
     event0_ms: i64,
@@ -15,11 +15,10 @@ pub struct RunClock {
     speed: f64,
 }
 
-/// Why a text is no run clock.
+/// An error from parsing a run clock.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is no run clock: expected EVENT0_MS,REAL0_MS,SPEED with a speed above 0 (as `RunClock::to_env_string` writes it)")]
-pub struct BadClock {
-    /// What was found.
+#[error("`{text}` is not a valid run clock: expected EVENT0_MS,REAL0_MS,SPEED with a speed above 0 (as `RunClock::to_env_string` writes it)")]
+pub struct ParseClockError {
     pub text: String,
 }
 
@@ -27,45 +26,45 @@ impl RunClock {
     /// Starts at `event0` now and runs `speed` times as fast as real time.
     ///
     /// # Panics
-    /// When `speed` is not a positive number: a clock that stands still would hang every deadline.
+    /// Panics if `speed` is not a positive number, because no deadline would ever expire.
     #[must_use]
     pub fn new(event0: Timestamp, speed: f64) -> Self {
         assert!(speed.is_finite() && speed > 0.0, "a run clock needs a speed above 0, not {speed}");
         Self { event0_ms: event0.0, real0_ms: real_now_ms(), speed }
     }
 
-    /// The wall clock.
+    /// Returns a clock that equals the wall clock.
     #[must_use]
     pub fn real() -> Self {
         let now = real_now_ms();
         Self { event0_ms: now, real0_ms: now, speed: 1.0 }
     }
 
-    /// Reads the clock of this run from the environment; the wall clock when the variable is not set.
+    /// Reads the clock from an environment variable. Returns the wall clock if the variable is not set.
     ///
     /// # Errors
-    /// [`BadClock`] when the variable is set to something else.
-    pub fn from_env(variable: &str) -> Result<Self, BadClock> {
+    /// Returns [`ParseClockError`] if the value is invalid.
+    pub fn from_env(variable: &str) -> Result<Self, ParseClockError> {
         match std::env::var(variable) {
             Ok(text) => text.parse(),
             Err(std::env::VarError::NotPresent) => Ok(Self::real()),
-            Err(std::env::VarError::NotUnicode(raw)) => Err(BadClock { text: raw.to_string_lossy().into_owned() }),
+            Err(std::env::VarError::NotUnicode(raw)) => Err(ParseClockError { text: raw.to_string_lossy().into_owned() }),
         }
     }
 
-    /// What a child process reads by [`RunClock::from_env`].
+    /// Formats the clock for a child process, which reads it with [`RunClock::from_env`].
     #[must_use]
     pub fn to_env_string(&self) -> String {
         self.to_string()
     }
 
-    /// Event time now.
+    /// Returns the current event time.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.at(wall_clock())
     }
 
-    /// Event time when the wall clock shows `wall`.
+    /// Converts a wall-clock time to event time.
     #[must_use]
     pub fn at(&self, wall: Timestamp) -> Timestamp {
         let real_ms = wall.0.saturating_sub(self.real0_ms) as f64;
@@ -79,7 +78,7 @@ impl RunClock {
         self.real0_ms.saturating_add((event / self.speed).ceil() as i64)
     }
 
-    /// How long in real time until event time reaches `event`; zero when it has passed.
+    /// Returns the real time to wait until `event`, or zero if it has passed.
     #[must_use]
     pub fn wait_for(&self, event: Timestamp) -> std::time::Duration {
         let wait_ms = self.real_ms_for(event.0).saturating_sub(real_now_ms());
@@ -100,10 +99,10 @@ impl fmt::Display for RunClock {
 }
 
 impl FromStr for RunClock {
-    type Err = BadClock;
+    type Err = ParseClockError;
 
-    fn from_str(text: &str) -> Result<Self, BadClock> {
-        let bad = || BadClock { text: text.to_owned() };
+    fn from_str(text: &str) -> Result<Self, ParseClockError> {
+        let bad = || ParseClockError { text: text.to_owned() };
         let mut parts = text.split(',').map(str::trim);
         let event0_ms = parts.next().and_then(|p| p.parse().ok()).ok_or_else(bad)?;
         let real0_ms = parts.next().and_then(|p| p.parse().ok()).ok_or_else(bad)?;
@@ -115,14 +114,13 @@ impl FromStr for RunClock {
     }
 }
 
-/// The machine's wall clock.
 #[must_use]
 pub fn wall_clock() -> Timestamp {
     Timestamp(real_now_ms())
 }
 
 fn real_now_ms() -> i64 {
-    // A wall clock before 1970 is a broken machine; 0 keeps arithmetic sane there.
+    // A clock set before 1970 is treated as 0.
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX))
 }
 
@@ -148,9 +146,9 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_stands_still_is_refused() {
+    fn rejects_invalid_clock() {
         for text in ["", "1,2", "1,2,0", "1,2,-1", "1,2,NaN", "1,2,3,4", "a,b,c"] {
-            assert_eq!(text.parse::<RunClock>(), Err(BadClock { text: text.to_owned() }), "{text}");
+            assert_eq!(text.parse::<RunClock>(), Err(ParseClockError { text: text.to_owned() }), "{text}");
         }
     }
 }

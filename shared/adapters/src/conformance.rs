@@ -1,4 +1,4 @@
-//! One suite per port: what every implementation MUST do. Each panics with what it missed.
+//! Conformance suites that every implementation of a port MUST pass.
 
 use picket_core::action::Digest;
 use picket_core::audit::{AuditEntry, AuditRecord, verify};
@@ -8,7 +8,7 @@ use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatc
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// A batch of one gauge that reads `value`, for suites and tests.
+/// Returns a test batch with a single gauge.
 #[must_use]
 pub fn batch(cluster: &str, value: u32) -> SignalBatch {
     let resource = Resource { service: ServiceId::new(cluster, "shop", "cart"), ..Resource::default() };
@@ -29,10 +29,10 @@ pub fn batch(cluster: &str, value: u32) -> SignalBatch {
     }
 }
 
-/// What [`batch`] was made of, read back from a delivery.
+/// Returns the gauge value of a delivered [`batch`].
 ///
 /// # Panics
-/// When the delivery carries something else.
+/// Panics if the delivery contains anything else.
 #[must_use]
 pub fn value(delivery: &Delivery) -> u32 {
     match delivery.batch.as_ref().map(|batch| batch.signals.as_slice()) {
@@ -57,28 +57,28 @@ async fn pull<B: Bus>(bus: &B, from: &Subscription, max: usize) -> (Vec<u32>, u6
     (deliveries.iter().map(value).collect(), deliveries.last().map_or(0, |d| d.sequence))
 }
 
-/// Suite of [`Bus`], on an empty bus.
+/// Runs the suite for [`Bus`]. The bus must be empty.
 ///
 /// # Panics
-/// With what the implementation missed.
+/// Panics if the implementation violates a requirement.
 pub async fn bus<B: Bus>(bus: &B) {
-    delivers_in_order_from_the_acknowledged(bus).await;
+    delivers_unacknowledged_in_order(bus).await;
     publishes_once_per_key(bus).await;
     separates_subjects_and_consumers(bus).await;
-    keeps_the_latest_word(bus).await;
+    keeps_latest_value(bus).await;
 }
 
-async fn delivers_in_order_from_the_acknowledged<B: Bus>(bus: &B) {
+async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
     let reader = from("suite-order", "telemetry.order.>");
     assert_eq!(bus.pull(&reader, 8, 20).await.expect("pull"), vec![], "an empty bus MUST give nothing after the wait");
     publish(bus, "order", 1..=6).await;
     let (values, last) = pull(bus, &reader, 4).await;
     assert_eq!(values, [1, 2, 3, 4]);
-    assert_eq!(pull(bus, &reader, 2).await.0, [1, 2], "what is not acknowledged MUST come again");
+    assert_eq!(pull(bus, &reader, 2).await.0, [1, 2], "unacknowledged batches MUST be redelivered");
     bus.acknowledge(&reader, last).await.expect("acknowledge");
     bus.acknowledge(&reader, last).await.expect("acknowledging twice is no error");
     let (values, last) = pull(bus, &reader, 8).await;
-    assert_eq!(values, [5, 6], "what is acknowledged MUST NOT come again");
+    assert_eq!(values, [5, 6], "acknowledged batches MUST NOT be redelivered");
     bus.acknowledge(&reader, last).await.expect("acknowledge");
     assert_eq!(bus.pull(&reader, 8, 20).await.expect("pull"), vec![]);
 }
@@ -106,18 +106,18 @@ async fn separates_subjects_and_consumers<B: Bus>(bus: &B) {
     assert!(matches!(other, Err(PortError::Refused { .. })), "a durable name MUST keep its filter: {other:?}");
 }
 
-async fn keeps_the_latest_word<B: Bus>(bus: &B) {
-    for (topic, word) in [("graph.east", "1"), ("graph.west", "2"), ("graph.east", "3"), ("incident.inc-1", "4")] {
-        bus.put(topic, word.as_bytes().to_vec()).await.expect("put");
+async fn keeps_latest_value<B: Bus>(bus: &B) {
+    for (topic, text) in [("graph.east", "1"), ("graph.west", "2"), ("graph.east", "3"), ("incident.inc-1", "4")] {
+        bus.put(topic, text.as_bytes().to_vec()).await.expect("put");
     }
-    let words = bus.latest("graph.", 0).await.expect("latest");
-    let said: Vec<_> = words.iter().map(|w| (w.topic.as_str(), w.value.as_slice())).collect();
+    let entries = bus.latest("graph.", 0).await.expect("latest");
+    let actual: Vec<_> = entries.iter().map(|w| (w.topic.as_str(), w.value.as_slice())).collect();
     assert_eq!(
-        said,
+        actual,
         [("graph.west", b"2".as_slice()), ("graph.east", b"3".as_slice())],
-        "only the latest word of each topic, oldest first"
+        "only the latest value of each topic, oldest first"
     );
-    let since = words.last().expect("two words").revision;
+    let since = entries.last().expect("two values").revision;
     assert_eq!(bus.latest("graph.", since).await.expect("latest"), vec![]);
     assert_eq!(bus.latest("gra", 0).await.expect("latest").len(), 2, "a prefix need not end at a dot");
     assert_eq!(bus.latest("", 0).await.expect("latest").len(), 3);
@@ -130,10 +130,10 @@ async fn keeps_the_latest_word<B: Bus>(bus: &B) {
     }
 }
 
-/// Suite of [`AuditLog`], on an empty log.
+/// Runs the suite for [`AuditLog`]. The log must be empty.
 ///
 /// # Panics
-/// With what the implementation missed.
+/// Panics if the implementation violates a requirement.
 pub async fn audit_log<L: AuditLog>(log: &L) {
     assert_eq!(log.read(1, 10).await.expect("read"), vec![]);
     let mut appended: Vec<AuditRecord> = Vec::new();

@@ -9,7 +9,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-/// A folder that only one actuator uses.
+/// A journal in a folder. Actuators must not share a folder.
 #[derive(Debug)]
 pub struct FileJournal {
     folder: PathBuf,
@@ -27,10 +27,10 @@ fn unavailable(path: &Path, why: &std::io::Error) -> PortError {
 }
 
 impl FileJournal {
-    /// Opens or makes the folder.
+    /// Opens or creates the folder.
     ///
     /// # Errors
-    /// When it cannot be made or what is in it cannot be read.
+    /// Returns an error if the folder cannot be created or its contents cannot be read.
     pub fn open(folder: impl Into<PathBuf>) -> PortResult<Self> {
         let folder = folder.into();
         fs::create_dir_all(&folder).map_err(|e| unavailable(&folder, &e))?;
@@ -43,7 +43,7 @@ impl FileJournal {
         Ok(Self { folder, marks: Mutex::new(marks) })
     }
 
-    /// Writes a file so that after a crash it is either the old or the new one.
+    /// Replaces a file atomically, so that a crash leaves either the old or the new content.
     fn replace(&self, name: &str, bytes: &[u8]) -> PortResult<()> {
         let (path, temporary) = (self.folder.join(name), self.folder.join(format!("{name}.new")));
         let write = || {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn marks_and_entries_outlive_the_process() {
+    async fn marks_and_entries_survive_restart() {
         let folder = tempfile::tempdir().unwrap();
         let scope = Scope::Namespace("east".into(), "shop".into());
         let service = ServiceId::new("east", "shop", "cart");

@@ -1,4 +1,4 @@
-//! Adapters: one folder per outside system, each the implementation of a port of `picket_core`.
+//! Implementations of the ports of `picket_core`, with one module per external system.
 
 pub mod calendar;
 pub mod clock;

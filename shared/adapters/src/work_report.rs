@@ -1,4 +1,4 @@
-//! Reports of a part's own work, on the bus and in its metrics.
+//! Reports a component's progress on the bus and in its metrics.
 
 use crate::clock::wall_clock;
 use picket_core::parts::{Part, PartReport, REPORT_EVERY_MS};
@@ -8,31 +8,30 @@ use std::future::Future;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Least time between two reports.
+/// The minimum time between two reports.
 #[derive(Copy, Clone, Debug)]
 struct Pauses {
-    /// After one that the bus has taken.
+    /// The pause after a successful send.
     sent: Duration,
-    /// After one that it has not.
+    /// The pause after a failed send.
     failed: Duration,
 }
 
 const PAUSES: Pauses = Pauses { sent: Duration::from_millis(REPORT_EVERY_MS), failed: Duration::from_secs(1) };
 
-/// Sets when the part last did a step of its work, for `/metrics`. `at` is of the wall clock.
+/// Sets the metric for the component's last successful step. `at` is wall-clock time.
 pub fn measure(part: &Part, at: Timestamp) {
     metrics::gauge!("picket_part_last_success_timestamp_seconds", "part" => part.to_string()).set(at.as_s());
 }
 
-/// Reports on the bus. Only the newest report is ever waiting to be sent.
+/// Publishes reports on the bus. A newer report replaces one that is not yet sent.
 #[derive(Debug)]
 pub struct BusReporter {
     newest: watch::Sender<PartReport>,
 }
 
 impl BusReporter {
-    /// Reports as `part` for as long as it is not dropped. `bus` connects; it is called again until it succeeds, so a part whose own work needs
-    /// no bus goes on without one. Needs a Tokio runtime.
+    /// Reports as `part` until the reporter is dropped. `bus` opens the connection and is retried in the background, so a component that needs no bus can work without one. Call this inside a Tokio runtime.
     #[must_use]
     pub fn start<B, F>(part: Part, instance: String, bus: impl FnMut() -> F + Send + 'static) -> Self
     where
@@ -57,7 +56,7 @@ impl WorkReporter for BusReporter {
     }
 }
 
-/// Sends the newest report when steps have ended since the last one. Where no step ends, nothing is sent.
+/// Sends the newest report, but only if a step has finished since the previous one.
 async fn send<B: Bus, F: Future<Output = PortResult<B>> + Send>(
     mut reports: watch::Receiver<PartReport>,
     mut connect: impl FnMut() -> F,
@@ -67,17 +66,17 @@ async fn send<B: Bus, F: Future<Output = PortResult<B>> + Send>(
     while reports.changed().await.is_ok() {
         let report = reports.borrow_and_update().clone();
         let sent = match &connected {
-            Some(bus) => say(bus, &report).await,
+            Some(bus) => publish(bus, &report).await,
             None => match connect().await {
-                Ok(bus) => say(connected.insert(bus), &report).await,
+                Ok(bus) => publish(connected.insert(bus), &report).await,
                 Err(error) => Err(error),
             },
         };
         let pause = match sent {
             Ok(()) => pauses.sent,
             Err(error) => {
-                // Whoever listens on the bus misses it as well.
-                tracing::debug!(part = %report.part, %error, "a report of this part's work was not sent");
+                // Readers of the bus notice the missing report, so a debug message is enough.
+                tracing::debug!(part = %report.part, %error, "cannot send the progress report");
                 pauses.failed
             }
         };
@@ -85,7 +84,7 @@ async fn send<B: Bus, F: Future<Output = PortResult<B>> + Send>(
     }
 }
 
-async fn say<B: Bus>(bus: &B, report: &PartReport) -> PortResult<()> {
+async fn publish<B: Bus>(bus: &B, report: &PartReport) -> PortResult<()> {
     bus.put(&report.part.topic(), serde_json::to_vec(report).expect("plain data")).await
 }
 
@@ -100,27 +99,27 @@ mod tests {
         PartReport::new(Part::Gateway, "host:1".into(), Timestamp(0))
     }
 
-    async fn said(bus: &InMemoryBus) -> (PartReport, u64) {
-        let word = bus.latest(PartReport::TOPIC_PREFIX, 0).await.unwrap().remove(0);
-        (serde_json::from_slice(&word.value).unwrap(), word.revision)
+    async fn latest_report(bus: &InMemoryBus) -> (PartReport, u64) {
+        let entry = bus.latest(PartReport::TOPIC_PREFIX, 0).await.unwrap().remove(0);
+        (serde_json::from_slice(&entry.value).unwrap(), entry.revision)
     }
 
     #[tokio::test]
-    async fn a_thousand_steps_are_one_report_and_without_a_step_there_is_none() {
+    async fn coalesces_steps_into_one_report() {
         let bus = InMemoryBus::default();
         let (newest, reports) = watch::channel(report());
         for at in 1..=1000 {
             newest.send_modify(|report| report.note(Ok(()), Timestamp(at)));
         }
-        // The part takes no further step: whatever is sent beyond the first report would be sent by itself.
+        // No further step follows, so a second report would be an error.
         drop(newest);
         send(reports, || std::future::ready(Ok(bus.clone())), QUICK).await;
-        let (report, revision) = said(&bus).await;
+        let (report, revision) = latest_report(&bus).await;
         assert_eq!((report.succeeded_at, revision), (Some(Timestamp(1000)), 1));
     }
 
     #[tokio::test]
-    async fn a_bus_that_is_away_at_first_hears_the_newest_report_later() {
+    async fn sends_newest_report_after_bus_outage() {
         let bus = InMemoryBus::default();
         let (newest, reports) = watch::channel(report());
         newest.send_modify(|report| report.note(Ok(()), Timestamp(1)));
@@ -128,23 +127,23 @@ mod tests {
         let connect = || {
             tries += 1;
             if tries == 1 {
-                // The part goes on meanwhile.
+                // The component continues to work in the meantime.
                 newest.send_modify(|report| report.note(Err(&PortError::Timeout { what: "a publish".into() }), Timestamp(2)));
                 return std::future::ready(Err(PortError::Timeout { what: "the bus".into() }));
             }
             std::future::ready(Ok(bus.clone()))
         };
         let sending = send(reports, connect, QUICK);
-        let heard = async {
+        let received = async {
             while bus.latest("", 0).await.unwrap().is_empty() {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
         tokio::select! {
             () = sending => panic!("the part still runs"),
-            heard = tokio::time::timeout(Duration::from_secs(20), heard) => heard.expect("a report"),
+            received = tokio::time::timeout(Duration::from_secs(20), received) => received.expect("a report"),
         }
-        let (report, _) = said(&bus).await;
+        let (report, _) = latest_report(&bus).await;
         assert_eq!(report.failure.map(|failure| failure.at), Some(Timestamp(2)));
     }
 }

@@ -1,7 +1,7 @@
-//! The lock as etcd's own clients make it: below the scope's key, the oldest key is the holder, and it lives as long as its lease.
+//! Implements the lock protocol of etcd's own clients. The oldest key under the scope's prefix holds the lock until its lease expires.
 
-use super::gateway::{EtcdError, Failed, Gateway, code};
-use crate::outer_lock::{Access, LockSettings, Tenures, scope_key, stopwatch};
+use super::gateway::{EtcdError, CallError, Gateway, code};
+use crate::outer_lock::{Access, LockSettings, ExpiryTracker, scope_key, stopwatch};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use picket_core::ports::{OuterGrant, OuterLock, PortError, PortResult};
@@ -14,13 +14,12 @@ use std::time::Duration;
 
 struct Inner {
     gateway: Gateway,
-    tenures: Tenures,
+    expiry: ExpiryTracker,
     key_prefix: String,
     call_timeout: Duration,
 }
 
-/// An [`OuterLock`] on an etcd cluster (3.4 or later). `etcdctl lock KEY` and the mutexes of etcd's clients exclude it and are excluded by it.
-/// The fencing value is the revision at which the holder's key was made.
+/// An [`OuterLock`] on an etcd cluster (3.4 or later). It is mutually exclusive with `etcdctl lock KEY` and the mutexes of etcd's clients. The fencing value is the revision at which the holder's key was created.
 #[derive(Clone)]
 pub struct EtcdLock {
     inner: Arc<Inner>,
@@ -32,29 +31,29 @@ impl fmt::Debug for EtcdLock {
     }
 }
 
-/// Where one holder's claim to one scope is kept.
-struct Place {
-    /// Everything that wants the scope is below this.
+/// The key and lease of one holder for one scope.
+struct LockKey {
+    /// The prefix of the keys of all contenders for the scope.
     prefix: Vec<u8>,
-    /// The holder's own key: the prefix and its lease in hex, as etcd's clients name theirs.
+    /// The prefix followed by the lease id in hex, as in etcd's own clients.
     key: Vec<u8>,
-    /// Drawn from key and holder: the same request finds its own lease again, whatever became of the answer.
+    /// Derived from the scope and the holder, so that a retry finds the same lease after a lost response.
     lease: i64,
 }
 
-impl Place {
+impl LockKey {
     fn of(scope_key: &str, holder: &str) -> Self {
         let prefix = format!("{scope_key}/").into_bytes();
         let hash = Sha256::new().chain_update(&prefix).chain_update([0]).chain_update(holder).finalize();
         let mut first = [0; 8];
         first.copy_from_slice(&hash[..8]);
-        // Leases are positive.
+        // Lease ids must be positive.
         let lease = (i64::from_be_bytes(first) & i64::MAX).max(1);
         let key = [prefix.as_slice(), format!("{lease:x}").as_bytes()].concat();
         Self { prefix, key, lease }
     }
 
-    /// The end of the range of all keys below the prefix: `0` follows `/`.
+    /// Returns the exclusive end of the prefix's key range. In ASCII, `0` follows `/`.
     fn range_end(&self) -> Vec<u8> {
         let mut end = self.prefix.clone();
         end.pop();
@@ -78,12 +77,12 @@ struct Owner {
 }
 
 impl Owner {
-    fn is(&self, place: &Place, holder: &str) -> bool {
-        self.key == place.key && self.holder == holder.as_bytes()
+    fn is(&self, lock_key: &LockKey, holder: &str) -> bool {
+        self.key == lock_key.key && self.holder == holder.as_bytes()
     }
 }
 
-/// etcd writes 64-bit numbers as text, and leaves out what is 0.
+/// etcd encodes 64-bit numbers as strings and omits zeros.
 fn number(value: &Value) -> i64 {
     value.as_str().and_then(|text| text.parse().ok()).or_else(|| value.as_i64()).unwrap_or(0)
 }
@@ -93,32 +92,32 @@ fn bytes(value: &Value) -> Vec<u8> {
 }
 
 impl EtcdLock {
-    /// A lock on the members at `endpoints`. Connects on the first call.
+    /// Creates a lock on the members at `endpoints`. It connects on the first call.
     ///
     /// # Errors
-    /// When there is no endpoint, or a certificate cannot be read.
+    /// Returns an error if there is no endpoint or a certificate cannot be read.
     pub fn new(endpoints: &[String], access: &Access, settings: LockSettings) -> Result<Self, EtcdError> {
         let gateway = Gateway::new(endpoints, access, settings.call_timeout)?;
-        let tenures = Tenures::new(stopwatch(), settings.drift);
-        Ok(Self { inner: Arc::new(Inner { gateway, tenures, key_prefix: settings.key_prefix, call_timeout: settings.call_timeout }) })
+        let expiry = ExpiryTracker::new(stopwatch(), settings.drift);
+        Ok(Self { inner: Arc::new(Inner { gateway, expiry, key_prefix: settings.key_prefix, call_timeout: settings.call_timeout }) })
     }
 
-    fn place(&self, scope: &Scope, holder: &str) -> Place {
-        Place::of(&scope_key(&self.inner.key_prefix, scope), holder)
+    fn lock_key(&self, scope: &Scope, holder: &str) -> LockKey {
+        LockKey::of(&scope_key(&self.inner.key_prefix, scope), holder)
     }
 
     async fn call(&self, path: &str, body: Value) -> PortResult<Value> {
         self.inner.gateway.call(path, &body).await.map_err(|failed| failed.port_error(&self.inner.gateway.name()))
     }
 
-    /// One deadline over all requests of one call of the port.
-    async fn within<T>(&self, call: impl Future<Output = PortResult<T>> + Send) -> PortResult<T> {
+    /// Applies one deadline to all requests of a lock operation.
+    async fn with_timeout<T>(&self, call: impl Future<Output = PortResult<T>> + Send) -> PortResult<T> {
         let late = |_| Err(PortError::Timeout { what: self.inner.gateway.name() });
         tokio::time::timeout(self.inner.call_timeout, call).await.unwrap_or_else(late)
     }
 
-    async fn owner(&self, place: &Place) -> PortResult<Option<Owner>> {
-        let answer = self.call("/v3/kv/range", place.oldest()).await?;
+    async fn owner(&self, lock_key: &LockKey) -> PortResult<Option<Owner>> {
+        let answer = self.call("/v3/kv/range", lock_key.oldest()).await?;
         Ok(answer["kvs"].get(0).map(|kv| Owner {
             key: bytes(&kv["key"]),
             holder: bytes(&kv["value"]),
@@ -126,73 +125,73 @@ impl EtcdLock {
         }))
     }
 
-    /// Prolongs a lease; its TTL in ms, or `None` when it has ended.
-    async fn keep_alive(&self, place: &Place) -> PortResult<Option<u64>> {
-        let answer = self.call("/v3/lease/keepalive", json!({ "ID": place.lease.to_string() })).await?;
+    /// Renews the lease. Returns its TTL in ms, or `None` if it has expired.
+    async fn keep_alive(&self, lock_key: &LockKey) -> PortResult<Option<u64>> {
+        let answer = self.call("/v3/lease/keepalive", json!({ "ID": lock_key.lease.to_string() })).await?;
         let ttl_s = u64::try_from(number(&answer["result"]["TTL"])).unwrap_or(0);
         Ok((ttl_s > 0).then_some(ttl_s * 1000))
     }
 
-    /// Makes the lease; its TTL in ms.
-    async fn grant(&self, place: &Place, ttl_ms: u64) -> PortResult<u64> {
-        let body = json!({ "ID": place.lease.to_string(), "TTL": ttl_ms.div_ceil(1000).max(1).to_string() });
+    /// Creates the lease and returns its TTL in ms.
+    async fn grant(&self, lock_key: &LockKey, ttl_ms: u64) -> PortResult<u64> {
+        let body = json!({ "ID": lock_key.lease.to_string(), "TTL": ttl_ms.div_ceil(1000).max(1).to_string() });
         match self.inner.gateway.call("/v3/lease/grant", &body).await {
             Ok(answer) => Ok(u64::try_from(number(&answer["TTL"])).unwrap_or(0) * 1000),
-            // An earlier try of this very request made it, and its answer was lost.
-            Err(Failed::Said { code: code::FAILED_PRECONDITION, .. }) => self.keep_alive(place).await?.ok_or_else(|| {
-                PortError::Unavailable { what: self.inner.gateway.name(), why: "the lease of an earlier try is just ending".to_owned() }
+            // An earlier attempt created the lease, but its response was lost.
+            Err(CallError::Status { code: code::FAILED_PRECONDITION, .. }) => self.keep_alive(lock_key).await?.ok_or_else(|| {
+                PortError::Unavailable { what: self.inner.gateway.name(), why: "the lease of an earlier attempt is expiring".to_owned() }
             }),
             Err(failed) => Err(failed.port_error(&self.inner.gateway.name())),
         }
     }
 
-    async fn revoke(&self, place: &Place) -> PortResult<()> {
-        match self.inner.gateway.call("/v3/lease/revoke", &json!({ "ID": place.lease.to_string() })).await {
-            Ok(_) | Err(Failed::Said { code: code::NOT_FOUND, .. }) => Ok(()),
+    async fn revoke(&self, lock_key: &LockKey) -> PortResult<()> {
+        match self.inner.gateway.call("/v3/lease/revoke", &json!({ "ID": lock_key.lease.to_string() })).await {
+            Ok(_) | Err(CallError::Status { code: code::NOT_FOUND, .. }) => Ok(()),
             Err(failed) => Err(failed.port_error(&self.inner.gateway.name())),
         }
     }
 
-    /// Keeps what is held: TTL in ms and fencing value, or `None` when it is lost.
-    async fn prolong(&self, place: &Place, holder: &str) -> PortResult<Option<(u64, u64)>> {
-        let Some(ttl_ms) = self.keep_alive(place).await? else { return Ok(None) };
-        // A lease may outlive its key: somebody deleted it.
-        let owner = self.owner(place).await?.filter(|owner| owner.is(place, holder));
+    /// Renews a held lock. Returns the TTL in ms and the fencing value, or `None` if the lock is lost.
+    async fn extend(&self, lock_key: &LockKey, holder: &str) -> PortResult<Option<(u64, u64)>> {
+        let Some(ttl_ms) = self.keep_alive(lock_key).await? else { return Ok(None) };
+        // The lease may still exist after another client has deleted the key.
+        let owner = self.owner(lock_key).await?.filter(|owner| owner.is(lock_key, holder));
         Ok(owner.map(|owner| (ttl_ms, owner.created)))
     }
 
-    /// Takes what is free: TTL in ms and fencing value, or `None` when another has it.
-    async fn take(&self, place: &Place, holder: &str, ttl_ms: u64) -> PortResult<Option<(u64, u64)>> {
-        if self.owner(place).await?.is_some_and(|owner| !owner.is(place, holder)) {
+    /// Acquires a free lock. Returns the TTL in ms and the fencing value, or `None` if it has another holder.
+    async fn try_acquire(&self, lock_key: &LockKey, holder: &str, ttl_ms: u64) -> PortResult<Option<(u64, u64)>> {
+        if self.owner(lock_key).await?.is_some_and(|owner| !owner.is(lock_key, holder)) {
             return Ok(None);
         }
-        let granted_ms = self.grant(place, ttl_ms).await?;
-        let nobody = json!({
+        let granted_ms = self.grant(lock_key, ttl_ms).await?;
+        let is_free = json!({
             "target": "CREATE", "result": "EQUAL", "create_revision": "0",
-            "key": BASE64.encode(&place.prefix), "range_end": BASE64.encode(place.range_end()),
+            "key": BASE64.encode(&lock_key.prefix), "range_end": BASE64.encode(lock_key.range_end()),
         });
-        let put = json!({ "key": BASE64.encode(&place.key), "value": BASE64.encode(holder), "lease": place.lease.to_string() });
-        let answer = self.call("/v3/kv/txn", json!({ "compare": [nobody], "success": [{ "request_put": put }] })).await?;
+        let put = json!({ "key": BASE64.encode(&lock_key.key), "value": BASE64.encode(holder), "lease": lock_key.lease.to_string() });
+        let answer = self.call("/v3/kv/txn", json!({ "compare": [is_free], "success": [{ "request_put": put }] })).await?;
         if answer["succeeded"].as_bool() == Some(true) {
             let created = u64::try_from(number(&answer["header"]["revision"])).unwrap_or(0);
             return Ok(Some((granted_ms, created)));
         }
-        // Somebody was faster, or the first copy of this transaction landed and its answer was lost.
-        let held = self.prolong(place, holder).await?;
+        // Either another client was faster, or an earlier attempt of this transaction succeeded and its response was lost.
+        let held = self.extend(lock_key, holder).await?;
         if held.is_none() {
-            self.revoke(place).await?;
+            self.revoke(lock_key).await?;
         }
         Ok(held)
     }
 
-    /// Keeps the book of what a call found out.
-    fn note(&self, scope: &Scope, holder: &str, sent_ms: u64, ttl_ms: u64, held: Option<(u64, u64)>) -> Option<OuterGrant> {
-        let tenures = &self.inner.tenures;
+    /// Updates the local expiry time from the result of a call.
+    fn record_result(&self, scope: &Scope, holder: &str, sent_ms: u64, ttl_ms: u64, held: Option<(u64, u64)>) -> Option<OuterGrant> {
+        let expiry = &self.inner.expiry;
         if let Some((granted_ms, created)) = held {
-            tenures.confirm(scope, holder, sent_ms, ttl_ms.min(granted_ms));
+            expiry.confirm(scope, holder, sent_ms, ttl_ms.min(granted_ms));
             Some(OuterGrant { fence: Some(created) })
         } else {
-            tenures.end(scope, holder);
+            expiry.end(scope, holder);
             None
         }
     }
@@ -200,38 +199,38 @@ impl EtcdLock {
 
 impl OuterLock for EtcdLock {
     async fn acquire(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<Option<OuterGrant>> {
-        let place = self.place(scope, holder);
-        let sent_ms = self.inner.tenures.send(scope, holder, ttl_ms);
-        let held = self.within(async {
-            match self.prolong(&place, holder).await? {
-                None => self.take(&place, holder, ttl_ms).await,
+        let lock_key = self.lock_key(scope, holder);
+        let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
+        let held = self.with_timeout(async {
+            match self.extend(&lock_key, holder).await? {
+                None => self.try_acquire(&lock_key, holder, ttl_ms).await,
                 held => Ok(held),
             }
         });
         let held = held.await?;
-        Ok(self.note(scope, holder, sent_ms, ttl_ms, held))
+        Ok(self.record_result(scope, holder, sent_ms, ttl_ms, held))
     }
 
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
-        let place = self.place(scope, holder);
-        let sent_ms = self.inner.tenures.send(scope, holder, ttl_ms);
-        let held = self.within(self.prolong(&place, holder)).await?;
-        Ok(self.note(scope, holder, sent_ms, ttl_ms, held).is_some())
+        let lock_key = self.lock_key(scope, holder);
+        let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
+        let held = self.with_timeout(self.extend(&lock_key, holder)).await?;
+        Ok(self.record_result(scope, holder, sent_ms, ttl_ms, held).is_some())
     }
 
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
-        let place = self.place(scope, holder);
-        self.inner.tenures.end(scope, holder);
-        let own = json!({ "target": "VALUE", "result": "EQUAL", "key": BASE64.encode(&place.key), "value": BASE64.encode(holder) });
-        let delete = json!({ "request_delete_range": { "key": BASE64.encode(&place.key) } });
-        self.within(async {
+        let lock_key = self.lock_key(scope, holder);
+        self.inner.expiry.end(scope, holder);
+        let own = json!({ "target": "VALUE", "result": "EQUAL", "key": BASE64.encode(&lock_key.key), "value": BASE64.encode(holder) });
+        let delete = json!({ "request_delete_range": { "key": BASE64.encode(&lock_key.key) } });
+        self.with_timeout(async {
             let answer = self.call("/v3/kv/txn", json!({ "compare": [own], "success": [delete] })).await?;
-            if answer["succeeded"].as_bool() == Some(true) { self.revoke(&place).await } else { Ok(()) }
+            if answer["succeeded"].as_bool() == Some(true) { self.revoke(&lock_key).await } else { Ok(()) }
         })
         .await
     }
 
     fn remaining_ms(&self, scope: &Scope, holder: &str) -> u64 {
-        self.inner.tenures.remaining_ms(scope, holder)
+        self.inner.expiry.remaining_ms(scope, holder)
     }
 }

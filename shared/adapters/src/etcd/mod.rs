@@ -1,7 +1,6 @@
 //! The outer lock on an etcd cluster, through its JSON gateway.
 //!
-//! The `etcd-client` crate would need `protoc` on every machine that builds Picket. The lock is the one of etcd's own clients
-//! (`concurrency.Mutex`, `etcdctl lock`), so each excludes the other.
+//! The `etcd-client` crate would need `protoc` on every machine that builds Picket. The lock uses the protocol of etcd's own clients (`concurrency.Mutex`, `etcdctl lock`), so they exclude each other.
 
 mod gateway;
 mod lock;

@@ -1,7 +1,7 @@
-//! Against Debian's etcd.
+//! Tests the lock against Debian's etcd.
 
 use super::EtcdLock;
-use crate::outer_lock::conformance::{LockBench, outer_lock};
+use crate::outer_lock::conformance::{LockFixture, outer_lock};
 use crate::outer_lock::server_child::{ServerChild, ServerProgram};
 use crate::outer_lock::test_pki::TestPki;
 use crate::outer_lock::{Access, LockSettings, scope_key};
@@ -40,7 +40,7 @@ fn lock(endpoints: &[String]) -> EtcdLock {
     EtcdLock::new(endpoints, &Access::default(), settings()).unwrap()
 }
 
-/// A call as any other program makes it.
+/// Calls etcd directly, as another program would.
 async fn post(port: u16, path: &str, body: Value) -> Value {
     drop(rustls::crypto::ring::default_provider().install_default());
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
@@ -53,21 +53,20 @@ async fn server() -> ServerChild {
     ServerChild::start(&ETCD, &[], async |ports| lock(&[url(ports[0])]).release(&scope, "a").await.is_ok()).await
 }
 
-/// The lease of the one holder of a scope.
+/// Returns the lease of the scope's only holder.
 async fn lease_of(port: u16, scope: &Scope) -> String {
     let key = format!("{}/", scope_key("picket/locks", scope));
     let end = format!("{}0", key.trim_end_matches('/'));
     let found = post(port, "/v3/kv/range", json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) })).await;
-    found["kvs"][0]["lease"].as_str().expect("somebody holds it").to_owned()
+    found["kvs"][0]["lease"].as_str().expect("the lock is held").to_owned()
 }
 
-/// The server of a suite.
-struct Bench(ServerChild);
+struct Fixture(ServerChild);
 
-impl LockBench for Bench {
+impl LockFixture for Fixture {
     type Lock = EtcdLock;
 
-    /// The shortest that etcd grants with its default election timeout.
+    /// The shortest TTL that etcd grants with its default election timeout.
     fn ttl_ms(&self) -> u64 {
         2000
     }
@@ -76,7 +75,7 @@ impl LockBench for Bench {
         lock(&[url(self.0.port(0))])
     }
 
-    /// By deleting the key: its lease lives on.
+    /// Deletes the key and leaves its lease.
     async fn revoke(&self, scope: &Scope) {
         let key = format!("{}/", scope_key("picket/locks", scope));
         let end = format!("{}0", key.trim_end_matches('/'));
@@ -92,11 +91,11 @@ impl LockBench for Bench {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conforms() {
-    outer_lock(&mut Bench(server().await)).await;
+    outer_lock(&mut Fixture(server().await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_revoked_lease_is_a_lost_lock() {
+async fn revoking_lease_loses_lock() {
     let server = server().await;
     let (lock, scope) = (self::lock(&[url(server.port(0))]), Scope::Cluster("east".into()));
     lock.acquire(&scope, "a", 60_000).await.unwrap().expect("free");
@@ -106,9 +105,9 @@ async fn a_revoked_lease_is_a_lost_lock() {
     assert_eq!(lock.remaining_ms(&scope, "a"), 0);
 }
 
-/// `etcdctl lock` and the mutexes of etcd's clients are this call of the server's.
+/// The server's lock API uses the same protocol as `etcdctl lock` and the mutexes of etcd's clients.
 #[tokio::test(flavor = "multi_thread")]
-async fn etcds_own_locks_exclude_picket_and_are_excluded() {
+async fn is_exclusive_with_native_etcd_locks() {
     let server = server().await;
     let port = server.port(0);
     let (lock, scope) = (self::lock(&[url(server.port(0))]), Scope::Namespace("east".into(), "shop".into()));
@@ -120,7 +119,7 @@ async fn etcds_own_locks_exclude_picket_and_are_excluded() {
     lock.acquire(&scope, "a", 60_000).await.unwrap().expect("free again");
     let waiting = tokio::spawn(post(port, "/v3/lock/lock", json!({ "name": name, "lease": lease })));
     let deadline = Instant::now() + Duration::from_secs(30);
-    // Until their request stands in line behind ours.
+    // Waits until the other client's request is queued.
     loop {
         let key = format!("{}/", scope_key("picket/locks", &scope));
         let end = format!("{}0", key.trim_end_matches('/'));
@@ -130,17 +129,17 @@ async fn etcds_own_locks_exclude_picket_and_are_excluded() {
         }
         assert!(Instant::now() < deadline, "{found}");
     }
-    assert!(lock.renew(&scope, "a", 60_000).await.unwrap(), "who waits behind us takes nothing");
+    assert!(lock.renew(&scope, "a", 60_000).await.unwrap(), "a waiting client does not affect the holder");
     assert!(!waiting.is_finished(), "ours excludes theirs");
     lock.release(&scope, "a").await.unwrap();
-    assert!(waiting.await.unwrap()["key"].is_string(), "and lets them in when it is given back");
+    assert!(waiting.await.unwrap()["key"].is_string(), "the waiting client gets the lock after the release");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_member_is_asked_when_one_does_not_answer() {
+async fn fails_over_to_next_member() {
     let server = server().await;
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    // One refuses; one takes the connection and says nothing.
+    // One endpoint refuses the connection. The other accepts it and never responds.
     let refusing = url(std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port());
     let silent = url(nobody.local_addr().unwrap().port());
     let lock = EtcdLock::new(&[refusing, silent, url(server.port(0))], &Access::default(), settings()).unwrap();
@@ -149,7 +148,7 @@ async fn another_member_is_asked_when_one_does_not_answer() {
 }
 
 #[tokio::test]
-async fn a_server_that_says_nothing_is_given_up_at_the_deadline() {
+async fn times_out_on_unresponsive_server() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let settings = LockSettings { call_timeout: Duration::from_millis(200), ..LockSettings::default() };
@@ -159,7 +158,7 @@ async fn a_server_that_says_nothing_is_given_up_at_the_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_account_is_signed_in_and_again_when_its_token_has_ended() {
+async fn reauthenticates_after_token_expires() {
     let server = server().await;
     let port = server.port(0);
     for (path, body) in [
@@ -178,7 +177,7 @@ async fn an_account_is_signed_in_and_again_when_its_token_has_ended() {
     };
     let lock = with("hush");
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
-    // A change of accounts makes every token void.
+    // A change of accounts invalidates all tokens.
     let token = post(port, "/v3/auth/authenticate", json!({ "name": "root", "password": "hush" })).await["token"].clone();
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let add = client.post(format!("{}/v3/auth/user/add", url(port))).json(&json!({ "name": "guest", "password": "g" }));
@@ -192,7 +191,7 @@ async fn an_account_is_signed_in_and_again_when_its_token_has_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_certificate_is_shown_over_tls() {
+async fn presents_client_certificate() {
     const SECURE: ServerProgram = ServerProgram {
         arguments: |folder, ports| {
             let file = |name: &str| folder.join(name).to_string_lossy().into_owned();
@@ -224,7 +223,7 @@ async fn a_client_certificate_is_shown_over_tls() {
 }
 
 #[test]
-fn what_cannot_be_used_is_said_before_the_first_call() {
+fn rejects_invalid_settings() {
     drop(rustls::crypto::ring::default_provider().install_default());
     assert!(EtcdLock::new(&[], &Access::default(), settings()).is_err());
     let access = Access { ca_pem: Some(b"nothing".to_vec()), ..Access::default() };

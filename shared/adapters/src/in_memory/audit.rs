@@ -1,4 +1,4 @@
-//! The audit log in memory: gone with the process, so good for tests and virtual time only.
+//! An audit log that is lost when the process exits. Use it only for tests and runs on virtual time.
 
 use picket_core::audit::{AuditEntry, AuditRecord, genesis};
 use picket_core::ports::{AuditLog, PortError, PortResult};
@@ -27,7 +27,7 @@ impl AuditLog for InMemoryAuditLog {
 }
 
 fn poisoned() -> PortError {
-    PortError::Damaged { what: "the audit log in memory".to_owned(), why: "a writer panicked".to_owned() }
+    PortError::Damaged { what: "the in-memory audit log".to_owned(), why: "a writer panicked".to_owned() }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The bus in memory: what JetStream does, within one process.
+//! An in-process bus that behaves like JetStream.
 
 use picket_core::action::Digest;
 use picket_core::ports::{Bus, Delivery, PortError, PortResult, Subscription, TopicValue};
@@ -12,14 +12,14 @@ use tokio::sync::Notify;
 /// How many keys are remembered for deduplication.
 const DEDUPE_KEYS_MAX: usize = 65_536;
 
-/// A bus in memory. Clones share it. Holds at most `batches_max`; more is `Full`.
+/// Clones share the bus. Publishing returns `Full` once it holds `batches_max` batches.
 #[derive(Clone, Debug)]
 pub struct InMemoryBus {
     state: Arc<Mutex<State>>,
     published: Arc<Notify>,
     batches_max: usize,
-    /// Beyond so many, what everybody has acknowledged is forgotten.
-    remembered_max: usize,
+    /// Beyond this number of batches, the bus drops those that all consumers have acknowledged.
+    retained_max: usize,
 }
 
 #[derive(Debug, Default)]
@@ -41,17 +41,16 @@ impl Default for InMemoryBus {
 }
 
 impl InMemoryBus {
-    /// An empty bus that holds `batches_max` batches.
+    /// Creates an empty bus with room for `batches_max` batches.
     #[must_use]
     pub fn new(batches_max: usize) -> Self {
-        Self { state: Arc::default(), published: Arc::default(), batches_max, remembered_max: usize::MAX }
+        Self { state: Arc::default(), published: Arc::default(), batches_max, retained_max: usize::MAX }
     }
 
-    /// The same bus, which forgets the oldest batches beyond `remembered_max` once every consumer that asked for them has acknowledged
-    /// them. A consumer that comes later begins with what is left, as on a stream that is bounded by age.
+    /// Drops the oldest batches beyond `retained_max` once all matching consumers have acknowledged them. A new consumer starts with the remaining batches, as on a stream with an age limit.
     #[must_use]
-    pub fn remembering(self, remembered_max: usize) -> Self {
-        Self { remembered_max, ..self }
+    pub fn with_retention(self, retained_max: usize) -> Self {
+        Self { retained_max, ..self }
     }
 
     /// Publishes a batch like [`Bus::publish`], without copying it.
@@ -68,7 +67,7 @@ impl InMemoryBus {
             return Ok(());
         }
         if state.batches.len() >= self.batches_max {
-            return Err(PortError::Full { what: "the bus in memory".to_owned(), retry_after_ms: 1_000 });
+            return Err(PortError::Full { what: "the in-memory bus".to_owned(), retry_after_ms: 1_000 });
         }
         state.last_sequence += 1;
         let sequence = state.last_sequence;
@@ -86,7 +85,7 @@ impl InMemoryBus {
     }
 
     fn state(&self) -> PortResult<MutexGuard<'_, State>> {
-        self.state.lock().map_err(|_| PortError::Damaged { what: "the bus in memory".to_owned(), why: "a writer panicked".to_owned() })
+        self.state.lock().map_err(|_| PortError::Damaged { what: "the in-memory bus".to_owned(), why: "a writer panicked".to_owned() })
     }
 
     fn take(&self, from: &Subscription, max: usize) -> PortResult<Vec<Delivery>> {
@@ -104,11 +103,11 @@ impl InMemoryBus {
 }
 
 impl State {
-    fn forget(&mut self, remembered_max: usize) {
-        while self.batches.len() > remembered_max
+    fn drop_acknowledged(&mut self, retained_max: usize) {
+        while self.batches.len() > retained_max
             && self.batches.front().is_some_and(|(sequence, subject, _)| {
-                let mut asked = self.filters.iter().filter(|(_, filter)| subject_matches(filter, subject)).peekable();
-                asked.peek().is_some() && asked.all(|(durable, _)| self.acknowledged.get(durable).is_some_and(|done| done >= sequence))
+                let mut consumers = self.filters.iter().filter(|(_, filter)| subject_matches(filter, subject)).peekable();
+                consumers.peek().is_some() && consumers.all(|(durable, _)| self.acknowledged.get(durable).is_some_and(|done| done >= sequence))
             })
         {
             self.batches.pop_front();
@@ -129,7 +128,7 @@ impl Bus for InMemoryBus {
         loop {
             let notified = self.published.notified();
             tokio::pin!(notified);
-            // Registered before looking, so that a publish in between wakes it.
+            // Registers before the check, so that a publish in between is not missed.
             notified.as_mut().enable();
             let deliveries = self.take(from, max)?;
             if !deliveries.is_empty() || tokio::time::timeout_at(deadline, notified).await.is_err() {
@@ -142,7 +141,7 @@ impl Bus for InMemoryBus {
         let mut state = self.state()?;
         let acknowledged = state.acknowledged.entry(from.durable.clone()).or_insert(0);
         *acknowledged = (*acknowledged).max(sequence);
-        state.forget(self.remembered_max);
+        state.drop_acknowledged(self.retained_max);
         Ok(())
     }
 
@@ -164,7 +163,7 @@ impl Bus for InMemoryBus {
     }
 }
 
-/// NATS's rule: `*` stands for one token, a last `>` for one or more.
+/// As in NATS, `*` matches one token and a trailing `>` matches one or more.
 fn subject_matches(filter: &str, subject: &str) -> bool {
     let mut wanted = filter.split('.');
     let mut tokens = subject.split('.');
@@ -196,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_bus_pushes_back() {
+    async fn full_bus_rejects_publish() {
         let bus = InMemoryBus::new(1);
         let batch = crate::conformance::batch("c", 1);
         bus.publish(&batch, &Digest::of(b"1")).await.unwrap();
@@ -204,8 +203,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_everybody_has_read_is_forgotten_and_nothing_else() {
-        let bus = InMemoryBus::default().remembering(2);
+    async fn drops_only_fully_acknowledged_batches() {
+        let bus = InMemoryBus::default().with_retention(2);
         let batch = crate::conformance::batch("c", 1);
         let reader = |durable: &str| Subscription { durable: durable.into(), filter: "telemetry.>".into() };
         let (quick, slow) = (reader("quick"), reader("slow"));
@@ -215,7 +214,7 @@ mod tests {
         }
         bus.acknowledge(&quick, bus.pull(&quick, 10, 0).await.unwrap()[9].sequence).await.unwrap();
         let waiting = bus.pull(&slow, 100, 0).await.unwrap();
-        assert_eq!(waiting.len(), 10, "one has read nothing yet");
+        assert_eq!(waiting.len(), 10, "the slow consumer has read nothing yet");
         bus.acknowledge(&slow, waiting[9].sequence).await.unwrap();
         assert_eq!(bus.pull(&reader("new"), 100, 0).await.unwrap().len(), 2);
     }

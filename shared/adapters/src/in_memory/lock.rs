@@ -1,6 +1,6 @@
 //! An outer lock in memory: for tests and virtual time.
 
-use crate::outer_lock::{Stopwatch, Tenures};
+use crate::outer_lock::{Stopwatch, ExpiryTracker};
 use picket_core::ports::{OuterGrant, OuterLock, PortError, PortResult};
 use picket_core::scope::Scope;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 #[derive(Debug)]
-struct Held {
+struct LockEntry {
     holder: String,
     fence: u64,
     until_ms: u64,
@@ -16,12 +16,12 @@ struct Held {
 
 #[derive(Debug, Default)]
 struct Server {
-    held: BTreeMap<Scope, Held>,
+    held: BTreeMap<Scope, LockEntry>,
     fences: u64,
     stopped: bool,
 }
 
-/// A lock server in memory. Clones are the same server.
+/// Clones share the server.
 #[derive(Clone)]
 pub struct InMemoryLockServer {
     server: Arc<Mutex<Server>>,
@@ -35,46 +35,46 @@ impl fmt::Debug for InMemoryLockServer {
 }
 
 impl InMemoryLockServer {
-    /// Nothing is locked. Time is what `stopwatch` says.
+    /// Creates a server without locks that reads the time from `stopwatch`.
     #[must_use]
     pub fn new(stopwatch: Stopwatch) -> Self {
         Self { server: Arc::default(), stopwatch }
     }
 
-    /// A client of its own: what one holds, another knows nothing of.
+    /// Creates an independent client, which tracks only its own locks.
     #[must_use]
     pub fn client(&self) -> InMemoryOuterLock {
-        InMemoryOuterLock { tenures: Arc::new(Tenures::new(Arc::clone(&self.stopwatch), 0.0)), server: self.clone() }
+        InMemoryOuterLock { expiry: Arc::new(ExpiryTracker::new(Arc::clone(&self.stopwatch), 0.0)), server: self.clone() }
     }
 
-    /// Takes the lock away from whoever holds it, as an administrator could.
+    /// Removes the lock regardless of its holder, as an administrator could.
     pub fn revoke(&self, scope: &Scope) {
         self.lock().held.remove(scope);
     }
 
-    /// Answers no more, or again.
+    /// Starts or ends a simulated outage.
     pub fn set_stopped(&self, stopped: bool) {
         self.lock().stopped = stopped;
     }
 
-    /// Who holds the scope now.
+    /// Returns the current holder of the scope.
     #[must_use]
     pub fn holder(&self, scope: &Scope) -> Option<String> {
         let now_ms = (self.stopwatch)();
         self.lock().held.get(scope).filter(|held| held.until_ms > now_ms).map(|held| held.holder.clone())
     }
 
-    /// A client that panicked left a whole map behind: every change is one call of it.
+    /// Ignores poisoning, because each change is a single map operation and leaves the map consistent.
     fn lock(&self) -> MutexGuard<'_, Server> {
         self.server.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The server, what has run out removed, and the time there; an error when it is stopped.
-    fn answering(&self, scope: &Scope) -> PortResult<(MutexGuard<'_, Server>, u64)> {
+    /// Removes the scope's lock if it has expired, and returns the state and the current time. Fails if the server is stopped.
+    fn begin_request(&self, scope: &Scope) -> PortResult<(MutexGuard<'_, Server>, u64)> {
         let now_ms = (self.stopwatch)();
         let mut server = self.lock();
         if server.stopped {
-            return Err(PortError::Unavailable { what: "the lock server in memory".to_owned(), why: "it was stopped".to_owned() });
+            return Err(PortError::Unavailable { what: "the in-memory lock server".to_owned(), why: "it was stopped".to_owned() });
         }
         if server.held.get(scope).is_some_and(|held| held.until_ms <= now_ms) {
             server.held.remove(scope);
@@ -87,17 +87,17 @@ impl InMemoryLockServer {
 #[derive(Clone, Debug)]
 pub struct InMemoryOuterLock {
     server: InMemoryLockServer,
-    tenures: Arc<Tenures>,
+    expiry: Arc<ExpiryTracker>,
 }
 
 impl OuterLock for InMemoryOuterLock {
     async fn acquire(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<Option<OuterGrant>> {
-        let sent_ms = self.tenures.send(scope, holder, ttl_ms);
-        let (mut server, now_ms) = self.server.answering(scope)?;
+        let sent_ms = self.expiry.begin_request(scope, holder, ttl_ms);
+        let (mut server, now_ms) = self.server.begin_request(scope)?;
         let fence = match server.held.get(scope) {
             Some(held) if held.holder != holder => {
                 drop(server);
-                self.tenures.end(scope, holder);
+                self.expiry.end(scope, holder);
                 return Ok(None);
             }
             Some(held) => held.fence,
@@ -106,29 +106,29 @@ impl OuterLock for InMemoryOuterLock {
                 server.fences
             }
         };
-        server.held.insert(scope.clone(), Held { holder: holder.to_owned(), fence, until_ms: now_ms.saturating_add(ttl_ms) });
+        server.held.insert(scope.clone(), LockEntry { holder: holder.to_owned(), fence, until_ms: now_ms.saturating_add(ttl_ms) });
         drop(server);
-        self.tenures.confirm(scope, holder, sent_ms, ttl_ms);
+        self.expiry.confirm(scope, holder, sent_ms, ttl_ms);
         Ok(Some(OuterGrant { fence: Some(fence) }))
     }
 
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
-        let sent_ms = self.tenures.send(scope, holder, ttl_ms);
-        let (mut server, now_ms) = self.server.answering(scope)?;
+        let sent_ms = self.expiry.begin_request(scope, holder, ttl_ms);
+        let (mut server, now_ms) = self.server.begin_request(scope)?;
         let Some(held) = server.held.get_mut(scope).filter(|held| held.holder == holder) else {
             drop(server);
-            self.tenures.end(scope, holder);
+            self.expiry.end(scope, holder);
             return Ok(false);
         };
         held.until_ms = now_ms.saturating_add(ttl_ms);
         drop(server);
-        self.tenures.confirm(scope, holder, sent_ms, ttl_ms);
+        self.expiry.confirm(scope, holder, sent_ms, ttl_ms);
         Ok(true)
     }
 
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
-        self.tenures.end(scope, holder);
-        let (mut server, _) = self.server.answering(scope)?;
+        self.expiry.end(scope, holder);
+        let (mut server, _) = self.server.begin_request(scope)?;
         if server.held.get(scope).is_some_and(|held| held.holder == holder) {
             server.held.remove(scope);
         }
@@ -136,17 +136,17 @@ impl OuterLock for InMemoryOuterLock {
     }
 
     fn remaining_ms(&self, scope: &Scope, holder: &str) -> u64 {
-        self.tenures.remaining_ms(scope, holder)
+        self.expiry.remaining_ms(scope, holder)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outer_lock::conformance::{LockBench, outer_lock};
+    use crate::outer_lock::conformance::{LockFixture, outer_lock};
     use crate::outer_lock::stopwatch;
 
-    impl LockBench for InMemoryLockServer {
+    impl LockFixture for InMemoryLockServer {
         type Lock = InMemoryOuterLock;
 
         fn ttl_ms(&self) -> u64 {

@@ -1,4 +1,4 @@
-//! Ports without an outside system, for tests and one-process runs. Same conformance suites as the real adapters.
+//! In-memory adapters for tests and single-process runs. They pass the same conformance suites as the real adapters.
 
 mod audit;
 mod bus;

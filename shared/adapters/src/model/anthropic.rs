@@ -7,11 +7,11 @@ pub(super) const PATH: &str = "/messages";
 pub(super) const VERSION: (&str, &str) = ("anthropic-version", "2023-06-01");
 const TOOL: &str = "answer";
 
-/// Models from before structured outputs: they are made to call a tool whose input is the answer.
-const BY_TOOL: [&str; 6] = ["claude-2", "claude-3", "claude-instant", "claude-sonnet-4-0", "claude-sonnet-4-2025", "claude-opus-4-2025"];
+/// Name prefixes of models without structured outputs. The request forces them to call a tool whose input is the answer.
+const TOOL_CALL_MODELS: [&str; 6] = ["claude-2", "claude-3", "claude-instant", "claude-sonnet-4-0", "claude-sonnet-4-2025", "claude-opus-4-2025"];
 
 fn answers_by_tool(model: &str) -> bool {
-    BY_TOOL.iter().any(|beginning| model.starts_with(beginning))
+    TOOL_CALL_MODELS.iter().any(|beginning| model.starts_with(beginning))
 }
 
 pub(super) fn body(model: &str, request: &ModelRequest) -> Value {
@@ -40,15 +40,15 @@ pub(super) fn reply(model: &str, answer: &Value) -> ModelReply {
         Some("end_turn" | "stop_sequence" | "tool_use") => content(model, answer),
         Some("refusal") => Err(Unusable::Refused),
         Some("max_tokens" | "model_context_window_exceeded") => Err(Unusable::Truncated),
-        _ => Err(Unusable::Malformed { why: "it ended for a reason that is not known".to_owned() }),
+        _ => Err(Unusable::Malformed { why: "unknown stop reason".to_owned() }),
     };
     ModelReply { text, usage }
 }
 
 fn content(model: &str, answer: &Value) -> Result<String, Unusable> {
     let blocks = answer["content"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let called = || blocks.iter().find(|b| b["type"] == "tool_use" && b["name"] == TOOL).map(|b| b["input"].to_string());
-    let said = || -> String { blocks.iter().filter(|b| b["type"] == "text").filter_map(|b| b["text"].as_str()).collect() };
-    let text = if answers_by_tool(model) { called().unwrap_or_default() } else { said() };
+    let tool_input = || blocks.iter().find(|b| b["type"] == "tool_use" && b["name"] == TOOL).map(|b| b["input"].to_string());
+    let text_blocks = || -> String { blocks.iter().filter(|b| b["type"] == "text").filter_map(|b| b["text"].as_str()).collect() };
+    let text = if answers_by_tool(model) { tool_input().unwrap_or_default() } else { text_blocks() };
     if text.is_empty() { Err(Unusable::Malformed { why: "it is empty".to_owned() }) } else { Ok(text) }
 }

@@ -1,18 +1,18 @@
-//! The key that a provider knows picket by.
+//! API keys for model providers.
 
 use picket_core::config::{ModelServer, ReasonerProvider};
 use picket_token_file::{TokenFile, word};
 use std::fmt;
 use std::sync::Arc;
 
-/// A key. It is never shown.
+/// `Debug` does not print the key.
 #[derive(Clone)]
-pub struct ApiKey(Kept);
+pub struct ApiKey(KeySource);
 
 #[derive(Clone)]
-enum Kept {
+enum KeySource {
     Text(Arc<str>),
-    /// Renewed while picket runs.
+    /// The file may change while Picket runs.
     File(Arc<TokenFile>),
 }
 
@@ -28,16 +28,16 @@ impl fmt::Debug for ApiKey {
     }
 }
 
-/// The file of the key could not be used.
+/// The key file is unreadable or invalid.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}; it is named in diagnostics.models")]
+#[error("{0}; the file is configured in diagnostics.models")]
 pub struct KeyError(#[from] picket_token_file::TokenFileError);
 
 impl ApiKey {
-    /// The key of a server: its file's when one is named, else the environment's as `variable` reads it. `None` when there is none.
+    /// Reads the key from the configured file, or else from the environment through `variable`. Returns `None` if there is no key.
     ///
     /// # Errors
-    /// [`KeyError`] when the named file cannot be read or is empty: a key was meant to be there.
+    /// Returns an error if a file is configured but is unreadable or empty.
     pub fn read(
         server: &ModelServer,
         provider: ReasonerProvider,
@@ -45,29 +45,29 @@ impl ApiKey {
     ) -> Result<Option<Self>, KeyError> {
         let path = &server.api_key_file;
         if !path.is_empty() {
-            return Ok(Some(Self(Kept::File(Arc::new(TokenFile::open(path)?)))));
+            return Ok(Some(Self(KeySource::File(Arc::new(TokenFile::open(path)?)))));
         }
         let name = server.key_variable(provider);
         Ok(if name.is_empty() { None } else { variable(name).and_then(|text| Self::of(&text)) })
     }
 
-    /// `None` for a text that no header can carry.
+    /// Returns `None` if the text is not valid in an HTTP header.
     #[must_use]
     pub fn of(text: &str) -> Option<Self> {
-        word(text).map(|key| Self(Kept::Text(key.into())))
+        word(text).map(|key| Self(KeySource::Text(key.into())))
     }
 
-    /// For the header alone.
+    /// Returns the secret. Use it only for the request header.
     pub(super) fn reveal(&self) -> Arc<str> {
         match &self.0 {
-            Kept::Text(key) => key.clone(),
-            Kept::File(file) => file.current(),
+            KeySource::Text(key) => key.clone(),
+            KeySource::File(file) => file.current(),
         }
     }
 
-    /// True when the provider has refused this key and the file holds another.
+    /// Returns whether the file now contains a key other than the refused one.
     pub(super) fn is_renewed(&self, refused: &str) -> bool {
-        matches!(&self.0, Kept::File(file) if file.in_place_of(refused).is_some())
+        matches!(&self.0, KeySource::File(file) if file.in_place_of(refused).is_some())
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_comes_from_its_file_or_the_environment_and_is_never_shown() {
+    fn reads_key_from_file_or_environment_and_hides_it() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("key").to_string_lossy().into_owned();
         std::fs::write(&path, "sk-hush\n").unwrap();

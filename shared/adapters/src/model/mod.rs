@@ -1,7 +1,6 @@
-//! Language models over HTTP: Anthropic's Messages API, OpenAI's Chat Completions API and whatever is compatible with it.
+//! HTTP clients for language models: Anthropic's Messages API, OpenAI's Chat Completions API and compatible servers.
 //!
-//! A call runs by itself, ends within its deadline, and is tried again only where that can help. Keys are shown to the server and to nobody
-//! else; what a server says in words is not repeated, since it may repeat what it was sent.
+//! A call runs in the background, ends within its deadline, and is retried only after transient errors. Keys are sent only to the server. The server's error messages are never passed on, because they may echo the request.
 
 mod anthropic;
 mod call;

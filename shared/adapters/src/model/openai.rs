@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/chat/completions";
 
-/// `own` is OpenAI's server: its newer models know the limit by its new name alone, most compatible servers by the old one alone.
+/// `own` is true for OpenAI's own API. Its newer models accept only the new name of the token limit, and most compatible servers only the old one.
 pub(super) fn body(model: &str, request: &ModelRequest, own: bool) -> Value {
     let limit = if own { "max_completion_tokens" } else { "max_tokens" };
     let mut body = json!({
@@ -36,7 +36,7 @@ pub(super) fn reply(answer: &Value) -> ModelReply {
         (Some("length"), ..) => Err(Unusable::Truncated),
         (Some("stop"), _, Some(content)) if !content.is_empty() => Ok(content.to_owned()),
         (Some("stop"), ..) => malformed("it is empty"),
-        _ => malformed("it ended for a reason that is not known"),
+        _ => malformed("unknown finish reason"),
     };
     ModelReply { text, usage }
 }

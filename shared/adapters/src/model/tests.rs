@@ -1,6 +1,6 @@
-//! Against a server of this process.
+//! Tests the client against an in-process server.
 
-use super::scripted::{Act, Scripted, Seen, answer, completion, data_of, message, ok};
+use super::scripted::{ScriptedResponse, ScriptedServer, RecordedRequest, answer, completion, data_of, message, ok};
 use super::{ApiKey, HttpModel, ModelSettings, anthropic, openai};
 use picket_core::action::{Digest, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -19,9 +19,9 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Long enough for whatever answers at all.
-const PATIENT: Duration = Duration::from_secs(30);
-const PATIENT_MS: u64 = 40_000;
+/// Long enough for any server that responds.
+const LONG_TIMEOUT: Duration = Duration::from_secs(30);
+const LONG_WAIT_MS: u64 = 40_000;
 const CLAUDE: &str = "claude-sonnet-4-5";
 
 fn settings(provider: ReasonerProvider, address: &str, model: &str, deadline: Duration) -> ModelSettings {
@@ -29,11 +29,11 @@ fn settings(provider: ReasonerProvider, address: &str, model: &str, deadline: Du
     ModelSettings { provider, address: address.to_owned(), model: model.to_owned(), key, ca_pem: None, own: false, deadline, draw: || 0.0 }
 }
 
-fn claude(server: &Scripted, deadline: Duration) -> HttpModel {
+fn claude(server: &ScriptedServer, deadline: Duration) -> HttpModel {
     HttpModel::new(settings(ReasonerProvider::Anthropic, &server.address, CLAUDE, deadline)).unwrap()
 }
 
-fn gpt(server: &Scripted, deadline: Duration) -> HttpModel {
+fn gpt(server: &ScriptedServer, deadline: Duration) -> HttpModel {
     HttpModel::new(settings(ReasonerProvider::Openai, &server.address, "gpt-4o", deadline)).unwrap()
 }
 
@@ -45,17 +45,17 @@ fn request() -> ModelRequest {
 async fn call(model: &HttpModel) -> ModelReply {
     let key = Digest::of(b"call");
     model.begin(&key, request());
-    model.collect(&key, PATIENT_MS).await.expect("the deadline is shorter than the wait")
+    model.collect(&key, LONG_WAIT_MS).await.expect("the deadline is shorter than the wait")
 }
 
-fn header(seen: &Seen, name: &str) -> String {
+fn header(seen: &RecordedRequest, name: &str) -> String {
     seen.headers.get(name).map(|v| v.to_str().unwrap().to_owned()).unwrap_or_default()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn anthropic_is_asked_as_its_api_says() {
-    let server = Scripted::start(|_, _| ok(&message("{\"a\":1}", "end_turn"))).await;
-    let reply = call(&claude(&server, PATIENT)).await;
+async fn sends_anthropic_request_format() {
+    let server = ScriptedServer::start(|_, _| ok(&message("{\"a\":1}", "end_turn"))).await;
+    let reply = call(&claude(&server, LONG_TIMEOUT)).await;
     assert_eq!(reply, ModelReply { text: Ok("{\"a\":1}".into()), usage: Some(Usage { input_tokens: 1000, output_tokens: 50 }) });
     let seen = server.seen().remove(0);
     assert_eq!((seen.path.as_str(), header(&seen, "x-api-key").as_str()), ("/v1/messages", "sk-planted-key"));
@@ -69,7 +69,7 @@ async fn anthropic_is_asked_as_its_api_says() {
 }
 
 #[test]
-fn an_older_model_answers_by_a_tool() {
+fn older_models_use_tool_call() {
     let body = anthropic::body("claude-3-5-sonnet", &request());
     assert_eq!(body["tool_choice"], json!({ "type": "tool", "name": "answer" }));
     assert_eq!((&body["tools"][0]["input_schema"], &body["output_config"]), (&json!({ "type": "object" }), &Value::Null));
@@ -79,9 +79,9 @@ fn an_older_model_answers_by_a_tool() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn openai_is_asked_as_its_api_says() {
-    let server = Scripted::start(|_, _| ok(&completion("{\"a\":1}", "stop"))).await;
-    let reply = call(&gpt(&server, PATIENT)).await;
+async fn sends_openai_request_format() {
+    let server = ScriptedServer::start(|_, _| ok(&completion("{\"a\":1}", "stop"))).await;
+    let reply = call(&gpt(&server, LONG_TIMEOUT)).await;
     assert_eq!(reply, ModelReply { text: Ok("{\"a\":1}".into()), usage: Some(Usage { input_tokens: 1000, output_tokens: 50 }) });
     let seen = server.seen().remove(0);
     assert_eq!((seen.path.as_str(), header(&seen, "authorization").as_str()), ("/v1/chat/completions", "Bearer sk-planted-key"));
@@ -92,7 +92,7 @@ async fn openai_is_asked_as_its_api_says() {
 }
 
 #[test]
-fn every_way_to_stop_is_told_apart() {
+fn maps_stop_reasons() {
     let claude = |stop: &str| anthropic::reply(CLAUDE, &message("{}", stop)).text.map_err(|why| why.as_str());
     assert_eq!(claude("end_turn"), Ok("{}".to_owned()));
     for (stop, why) in [
@@ -119,26 +119,26 @@ fn every_way_to_stop_is_told_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_passes_is_tried_again_and_the_servers_wish_is_respected() {
+async fn retries_transient_errors() {
     for status in [429, 500, 503, 529] {
-        let server = Scripted::start(move |_, before| match before {
-            0 => Act::Answer(status, vec![("retry-after-ms", "1")], "{}".into()),
+        let server = ScriptedServer::start(move |_, before| match before {
+            0 => ScriptedResponse::Answer(status, vec![("retry-after-ms", "1")], "{}".into()),
             _ => ok(&message("{}", "end_turn")),
         })
         .await;
-        assert_eq!(call(&claude(&server, PATIENT)).await.text, Ok("{}".into()), "{status}");
+        assert_eq!(call(&claude(&server, LONG_TIMEOUT)).await.text, Ok("{}".into()), "{status}");
         assert_eq!(server.seen().len(), 2, "{status}");
     }
-    let busy = Scripted::start(|_, _| Act::Answer(429, vec![("retry-after", "3600")], "{}".into())).await;
-    assert_eq!(call(&gpt(&busy, PATIENT)).await.text, Err(Unusable::RateLimited));
-    assert_eq!(busy.seen().len(), 1, "a pause beyond the deadline is not begun");
-    let down = Scripted::start(|_, _| Act::Answer(503, vec![("retry-after-ms", "0")], String::new())).await;
-    assert_eq!(call(&gpt(&down, PATIENT)).await.text, Err(Unusable::Unavailable { why: "status 503".into() }));
-    assert_eq!(down.seen().len(), 4, "tries are counted");
+    let busy = ScriptedServer::start(|_, _| ScriptedResponse::Answer(429, vec![("retry-after", "3600")], "{}".into())).await;
+    assert_eq!(call(&gpt(&busy, LONG_TIMEOUT)).await.text, Err(Unusable::RateLimited));
+    assert_eq!(busy.seen().len(), 1, "no retry after the deadline");
+    let down = ScriptedServer::start(|_, _| ScriptedResponse::Answer(503, vec![("retry-after-ms", "0")], String::new())).await;
+    assert_eq!(call(&gpt(&down, LONG_TIMEOUT)).await.text, Err(Unusable::Unavailable { why: "status 503".into() }));
+    assert_eq!(down.seen().len(), 4, "attempts are limited");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_stays_wrong_is_not_tried_again_and_the_servers_words_are_not_repeated() {
+async fn permanent_errors_are_not_retried_or_echoed() {
     for (status, body, expected) in [
         (
             401,
@@ -151,54 +151,54 @@ async fn what_stays_wrong_is_not_tried_again_and_the_servers_words_are_not_repea
         (307, json!({}), "status 307"),
     ] {
         let text = body.to_string();
-        let server = Scripted::start(move |_, _| Act::Answer(status, vec![("location", "http://127.0.0.1:1/")], text.clone())).await;
-        let reply = call(&gpt(&server, PATIENT)).await;
+        let server = ScriptedServer::start(move |_, _| ScriptedResponse::Answer(status, vec![("location", "http://127.0.0.1:1/")], text.clone())).await;
+        let reply = call(&gpt(&server, LONG_TIMEOUT)).await;
         assert_eq!(reply.text, Err(Unusable::Rejected { why: expected.into() }));
         assert_eq!(server.seen().len(), 1, "{status}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_that_was_renewed_is_shown_in_place_of_the_refused_one() {
+async fn retries_with_renewed_key() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("key");
     std::fs::write(&path, "sk-old").unwrap();
     let named = ModelServer { api_key_file: path.display().to_string(), ..ModelServer::default() };
     let key = ApiKey::read(&named, ReasonerProvider::Openai, |_| None).unwrap();
-    let server = Scripted::start(move |seen, _| {
+    let server = ScriptedServer::start(move |seen, _| {
         if header(seen, "authorization") == "Bearer sk-new" {
             return ok(&completion("{}", "stop"));
         }
-        // Renewed while the old one was on its way.
+        // The key is renewed while the request with the old one is in flight.
         std::fs::write(&path, "sk-new").unwrap();
         std::fs::File::options().write(true).open(&path).unwrap().set_modified(SystemTime::now() - Duration::from_secs(60)).unwrap();
-        Act::Answer(401, Vec::new(), "{}".into())
+        ScriptedResponse::Answer(401, Vec::new(), "{}".into())
     })
     .await;
-    let settings = ModelSettings { key, ..settings(ReasonerProvider::Openai, &server.address, "gpt-4o", PATIENT) };
+    let settings = ModelSettings { key, ..settings(ReasonerProvider::Openai, &server.address, "gpt-4o", LONG_TIMEOUT) };
     assert_eq!(call(&HttpModel::new(settings).unwrap()).await.text, Ok("{}".into()));
     assert_eq!(server.seen().len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_that_are_no_answers() {
-    let long = Scripted::start(|_, _| Act::Answer(200, Vec::new(), "x".repeat(1 << 20))).await;
-    assert_eq!(call(&claude(&long, PATIENT)).await.text, Err(Unusable::TooLong));
-    let page = Scripted::start(|_, _| Act::Answer(200, Vec::new(), "<html>Sign in</html>".into())).await;
-    assert!(matches!(call(&claude(&page, PATIENT)).await.text, Err(Unusable::Malformed { .. })));
+async fn reports_unusable_responses() {
+    let long = ScriptedServer::start(|_, _| ScriptedResponse::Answer(200, Vec::new(), "x".repeat(1 << 20))).await;
+    assert_eq!(call(&claude(&long, LONG_TIMEOUT)).await.text, Err(Unusable::TooLong));
+    let page = ScriptedServer::start(|_, _| ScriptedResponse::Answer(200, Vec::new(), "<html>Sign in</html>".into())).await;
+    assert!(matches!(call(&claude(&page, LONG_TIMEOUT)).await.text, Err(Unusable::Malformed { .. })));
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let settings = settings(ReasonerProvider::Openai, &format!("http://{nobody}/v1"), "local", Duration::from_millis(200));
     assert!(matches!(call(&HttpModel::new(settings).unwrap()).await.text, Err(Unusable::Unavailable { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_is_made_once_and_asked_after_without_waiting() {
-    let server = Scripted::start(|_, _| Act::Stall).await;
-    let model = gpt(&server, PATIENT);
+async fn deduplicates_calls_and_polls_without_blocking() {
+    let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
+    let model = gpt(&server, LONG_TIMEOUT);
     let key = Digest::of(b"call");
     model.begin(&key, request());
     model.begin(&key, request());
-    server.arrived(1).await;
+    server.wait_for_requests(1).await;
     assert_eq!(model.collect(&key, 0).await, None);
     assert!(matches!(model.collect(&Digest::of(b"another"), 0).await.unwrap().text, Err(Unusable::Unavailable { .. })));
     let short = gpt(&server, Duration::from_millis(300));
@@ -207,15 +207,15 @@ async fn a_call_is_made_once_and_asked_after_without_waiting() {
 }
 
 #[tokio::test]
-async fn keys_are_neither_shown_nor_sent_in_the_clear() {
+async fn never_prints_key_or_sends_it_unencrypted() {
     drop(rustls::crypto::ring::default_provider().install_default());
-    let with = |address: &str| HttpModel::new(settings(ReasonerProvider::Openai, address, "m", PATIENT));
+    let with = |address: &str| HttpModel::new(settings(ReasonerProvider::Openai, address, "m", LONG_TIMEOUT));
     let said = with("http://models.example/v1").unwrap_err().to_string();
-    assert!(said.contains("not sent in the clear") && !said.contains("planted"), "{said}");
+    assert!(said.contains("refusing to send the key unencrypted") && !said.contains("planted"), "{said}");
     assert!(with("not a url").is_err());
     let model = with("https://models.example/v1").unwrap();
     assert!(!format!("{model:?}").contains("planted"));
-    let settings = settings(ReasonerProvider::Openai, "https://models.example/v1", "m", PATIENT);
+    let settings = settings(ReasonerProvider::Openai, "https://models.example/v1", "m", LONG_TIMEOUT);
     assert!(!format!("{settings:?}").contains("planted"));
     assert!(HttpModel::new(ModelSettings { ca_pem: Some(b"nothing".to_vec()), ..settings }).unwrap_err().to_string().contains("CA"));
 }
@@ -224,7 +224,7 @@ fn id(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-/// A rollout of pricing, then errors there and at cart, which calls it; secrets planted where telemetry can carry them.
+/// Returns an incident in which a rollout of pricing causes errors there and in its caller cart. The telemetry contains planted secrets.
 fn bad_deployment() -> (Incident, DiagnosisContext) {
     let at = |seconds: i64| Timestamp(1_700_000_000_000 + seconds * 1000);
     let mut graph = ServiceGraph::default();
@@ -284,18 +284,18 @@ fn evidence() -> EvidenceEngine {
     EvidenceEngine::new(Arc::new(Retriever::new(shipped(), None).unwrap()), Settings::default())
 }
 
-/// What an engine with these models says, and how long it took.
-async fn advised(models: Vec<HttpModel>) -> (Diagnosis, Duration) {
+/// Returns the diagnosis of an engine with these models, and its duration.
+async fn diagnose_with(models: Vec<HttpModel>) -> (Diagnosis, Duration) {
     let models = models.into_iter().map(|m| (m, Price { input: 3.0, output: 15.0 })).collect();
     let caps = Caps { hour_micro_usd: 1_000_000, incident_micro_usd: 1_000_000 };
-    let engine = AdvisedEngine::new(evidence(), Panel { models, output_tokens_max: 1000, caps, wait_ms: PATIENT_MS, compressor: None });
+    let engine = AdvisedEngine::new(evidence(), Panel { models, output_tokens_max: 1000, caps, wait_ms: LONG_WAIT_MS, compressor: None });
     let (incident, context) = bad_deployment();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let diagnosis = engine.diagnose(&incident, &context).await.unwrap();
-    (diagnosis, begun.elapsed())
+    (diagnosis, started_at.elapsed())
 }
 
-fn alone() -> Diagnosis {
+fn built_in_diagnosis() -> Diagnosis {
     let (incident, context) = bad_deployment();
     let diagnosis = evidence().diagnose_now(&incident, &context).unwrap();
     let rollback = Remediation::Rollback { to_revision: 3 };
@@ -303,13 +303,13 @@ fn alone() -> Diagnosis {
     diagnosis
 }
 
-/// Two calls to a server that takes them and says nothing: one deadline for both, and then the answer that was there from the start.
+/// Two stalled calls share one deadline, after which the engine returns the built-in diagnosis.
 #[tokio::test(flavor = "multi_thread")]
-async fn when_servers_stall_the_built_in_answer_is_there_at_the_deadline() {
-    let server = Scripted::start(|_, _| Act::Stall).await;
+async fn falls_back_at_deadline_when_servers_stall() {
+    let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
     let deadline = Duration::from_secs(5);
-    let (diagnosis, took) = advised(vec![claude(&server, deadline), gpt(&server, deadline)]).await;
-    assert_eq!((&diagnosis.verdict, diagnosis.confidence), (&alone().verdict, alone().confidence));
+    let (diagnosis, took) = diagnose_with(vec![claude(&server, deadline), gpt(&server, deadline)]).await;
+    assert_eq!((&diagnosis.verdict, diagnosis.confidence), (&built_in_diagnosis().verdict, built_in_diagnosis().confidence));
     let timed_out = Stance::Unusable { why: Unusable::TimedOut };
     assert!(diagnosis.opinions.len() == 2 && diagnosis.opinions.iter().all(|o| o.stance == timed_out), "{:?}", diagnosis.opinions);
     assert_eq!(server.seen().len(), 2, "both were asked");
@@ -318,13 +318,13 @@ async fn when_servers_stall_the_built_in_answer_is_there_at_the_deadline() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_models_agree_and_neither_is_sent_a_secret() {
-    let agree = |seen: &Seen, _: usize| match seen.path.as_str() {
+    let agree = |seen: &RecordedRequest, _: usize| match seen.path.as_str() {
         "/v1/messages" => ok(&message(&answer(seen, "bad_deployment", "pricing", "rollback"), "end_turn")),
         _ => ok(&completion(&answer(seen, "bad_deployment", "pricing", "rollback"), "stop")),
     };
-    let server = Scripted::start(agree).await;
-    let (diagnosis, _) = advised(vec![claude(&server, PATIENT), gpt(&server, PATIENT)]).await;
-    assert_eq!((&diagnosis.verdict, diagnosis.confidence), (&alone().verdict, alone().confidence));
+    let server = ScriptedServer::start(agree).await;
+    let (diagnosis, _) = diagnose_with(vec![claude(&server, LONG_TIMEOUT), gpt(&server, LONG_TIMEOUT)]).await;
+    assert_eq!((&diagnosis.verdict, diagnosis.confidence), (&built_in_diagnosis().verdict, built_in_diagnosis().confidence));
     assert!(diagnosis.opinions.iter().all(|o| o.stance == Stance::Agrees && o.tokens == 1050), "{:?}", diagnosis.opinions);
     assert_eq!(diagnosis.reasoner, format!("evidence, {CLAUDE}, gpt-4o"));
     assert!((diagnosis.cost_usd - 2.0 * 0.003_75).abs() < 1e-9, "{}", diagnosis.cost_usd);
@@ -339,16 +339,16 @@ async fn two_models_agree_and_neither_is_sent_a_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn models_that_know_no_cause_lower_the_confidence() {
-    let server = Scripted::start(|seen, _| ok(&completion(&answer(seen, "unknown", "pricing", "none"), "stop"))).await;
-    let (diagnosis, _) = advised(vec![gpt(&server, PATIENT)]).await;
-    assert!(diagnosis.confidence < alone().confidence && diagnosis.opinions[0].stance == Stance::Unknown, "{}", diagnosis.sentence);
+async fn unknown_cause_lowers_confidence() {
+    let server = ScriptedServer::start(|seen, _| ok(&completion(&answer(seen, "unknown", "pricing", "none"), "stop"))).await;
+    let (diagnosis, _) = diagnose_with(vec![gpt(&server, LONG_TIMEOUT)]).await;
+    assert!(diagnosis.confidence < built_in_diagnosis().confidence && diagnosis.opinions[0].stance == Stance::Unknown, "{}", diagnosis.sentence);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_goes_wrong_the_built_in_answer_stands_and_it_is_said() {
+async fn falls_back_and_reports_every_failure() {
     let quick = vec![("retry-after", "3600")];
-    let cases: Vec<(Act, &str)> = vec![
+    let cases: Vec<(ScriptedResponse, &str)> = vec![
         (ok(&completion("", "content_filter")), "refused"),
         (ok(&completion("{\"cause\":", "length")), "truncated"),
         (ok(&completion("I think it is the deployment.", "stop")), "malformed"),
@@ -366,16 +366,16 @@ async fn whatever_goes_wrong_the_built_in_answer_stands_and_it_is_said() {
             )),
             "uncited",
         ),
-        (Act::Answer(429, quick.clone(), "{}".into()), "rate_limited"),
-        (Act::Answer(503, quick, "{}".into()), "unavailable"),
-        (Act::Answer(401, Vec::new(), "{}".into()), "rejected"),
-        (Act::Answer(200, Vec::new(), "x".repeat(1 << 20)), "too_long"),
+        (ScriptedResponse::Answer(429, quick.clone(), "{}".into()), "rate_limited"),
+        (ScriptedResponse::Answer(503, quick, "{}".into()), "unavailable"),
+        (ScriptedResponse::Answer(401, Vec::new(), "{}".into()), "rejected"),
+        (ScriptedResponse::Answer(200, Vec::new(), "x".repeat(1 << 20)), "too_long"),
     ];
     for (act, kind) in cases {
         let act = std::sync::Mutex::new(Some(act));
-        let server = Scripted::start(move |_, _| act.lock().unwrap().take().unwrap_or(Act::Stall)).await;
-        let (diagnosis, _) = advised(vec![gpt(&server, PATIENT)]).await;
-        assert_eq!((&diagnosis.verdict, diagnosis.confidence), (&alone().verdict, alone().confidence), "{kind}");
+        let server = ScriptedServer::start(move |_, _| act.lock().unwrap().take().unwrap_or(ScriptedResponse::Stall)).await;
+        let (diagnosis, _) = diagnose_with(vec![gpt(&server, LONG_TIMEOUT)]).await;
+        assert_eq!((&diagnosis.verdict, diagnosis.confidence), (&built_in_diagnosis().verdict, built_in_diagnosis().confidence), "{kind}");
         let Stance::Unusable { why } = &diagnosis.opinions[0].stance else { panic!("{:?}", diagnosis.opinions) };
         assert!(why.as_str() == kind && diagnosis.sentence.contains("gpt-4o was not used"), "{}", diagnosis.sentence);
     }

@@ -1,4 +1,4 @@
-//! `Bus` on JetStream. Every call has a deadline; the client reconnects by itself.
+//! Implements `Bus` on JetStream. Every call has a deadline, and the client reconnects automatically.
 
 use super::cursor::Cursor;
 use super::payload;
@@ -18,15 +18,14 @@ use std::hash::{BuildHasher, Hasher};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// One request to the server.
-pub(super) const REQUEST: Duration = Duration::from_secs(5);
-/// One call of the port, its waiting time apart.
-const CALL: Duration = Duration::from_secs(10);
-/// The first connection.
-const CONNECT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of one `Bus` operation, excluding the wait that the caller requests.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of the initial connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest pause between attempts to reconnect.
 const RECONNECT_MAX_MS: u64 = 2_000;
-/// Publishes whose acknowledgement is awaited at once.
+/// The maximum number of unacknowledged publishes.
 const INFLIGHT_MAX: usize = 256;
 
 /// The bus on a NATS server. Clones share the connection.
@@ -35,7 +34,7 @@ pub struct JetStreamBus {
     context: Context,
     telemetry: Stream,
     topics: Stream,
-    /// One per durable name: where this process is in the stream.
+    /// The position of this process in the stream, by durable name.
     cursors: Arc<Mutex<HashMap<String, Arc<tokio::sync::Mutex<Cursor>>>>>,
 }
 
@@ -46,25 +45,25 @@ impl std::fmt::Debug for JetStreamBus {
 }
 
 impl JetStreamBus {
-    /// Connects, and creates the streams or checks that they are as `settings` say.
+    /// Connects, creates or updates the streams, and checks that they match `settings`.
     ///
     /// # Errors
-    /// `Unavailable` when no server answers within ten seconds; `Refused` when it runs the streams with other settings.
+    /// Returns `Unavailable` if no server responds within ten seconds, and `Refused` if the streams have other settings.
     pub async fn connect(url: &str, settings: StreamSettings) -> PortResult<Self> {
         let what = format!("NATS at {url}");
-        within(CONNECT, &what, async {
+        with_timeout(CONNECT_TIMEOUT, &what, async {
             let client = ConnectOptions::new()
                 .name("picket")
-                .connection_timeout(REQUEST)
-                .request_timeout(Some(REQUEST))
+                .connection_timeout(REQUEST_TIMEOUT)
+                .request_timeout(Some(REQUEST_TIMEOUT))
                 .client_capacity(INFLIGHT_MAX)
                 .reconnect_delay_callback(reconnect_delay)
                 .connect(url)
                 .await
                 .map_err(|error| PortError::Unavailable { what: what.clone(), why: error.to_string() })?;
             let context = ContextBuilder::new()
-                .timeout(REQUEST)
-                .ack_timeout(REQUEST)
+                .timeout(REQUEST_TIMEOUT)
+                .ack_timeout(REQUEST_TIMEOUT)
                 .max_ack_inflight(INFLIGHT_MAX)
                 .backpressure_on_inflight(true)
                 .build(client);
@@ -90,7 +89,7 @@ impl JetStreamBus {
 
     async fn send(&self, subject: String, headers: HeaderMap, payload: Vec<u8>) -> PortResult<()> {
         let what = format!("publishing to {subject}");
-        within(CALL, &what, async {
+        with_timeout(CALL_TIMEOUT, &what, async {
             let sent = self.context.publish_with_headers(subject, headers, payload.into()).await;
             let acknowledged = sent.map_err(|error| publish_error(&what, &error))?;
             acknowledged.await.map(|_| ()).map_err(|error| publish_error(&what, &error))
@@ -113,9 +112,9 @@ impl Bus for JetStreamBus {
         let cursor = self.cursor(from)?;
         let mut cursor = cursor.lock().await;
         let wait = Duration::from_millis(wait_ms);
-        let pulled = within(CALL + wait, &format!("consumer {}", from.durable), cursor.pull(&self.telemetry, from, max, wait)).await;
+        let pulled = with_timeout(CALL_TIMEOUT + wait, &format!("consumer {}", from.durable), cursor.pull(&self.telemetry, from, max, wait)).await;
         if pulled.is_err() {
-            // What was on its way is unknown: the next pull begins anew at what is acknowledged.
+            // It is unknown which messages were in flight, so the next pull restarts after the last acknowledged one.
             cursor.detach();
         }
         pulled
@@ -125,7 +124,7 @@ impl Bus for JetStreamBus {
         let cursor = self.cursor(from)?;
         let mut cursor = cursor.lock().await;
         let acknowledged =
-            within(CALL, &format!("acknowledging for {}", from.durable), cursor.acknowledge(&self.context.client(), sequence)).await;
+            with_timeout(CALL_TIMEOUT, &format!("acknowledging for {}", from.durable), cursor.acknowledge(&self.context.client(), sequence)).await;
         if acknowledged.is_err() {
             cursor.detach();
         }
@@ -137,11 +136,11 @@ impl Bus for JetStreamBus {
     }
 
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        within(CALL, "NATS stream PICKET_TOPICS", latest(&self.topics, prefix, since)).await
+        with_timeout(CALL_TIMEOUT, "NATS stream PICKET_TOPICS", latest(&self.topics, prefix, since)).await
     }
 }
 
-async fn within<T>(deadline: Duration, what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
+async fn with_timeout<T>(deadline: Duration, what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
     tokio::time::timeout(deadline, call).await.unwrap_or_else(|_| Err(PortError::Timeout { what: what.to_owned() }))
 }
 
@@ -152,7 +151,7 @@ fn publish_error(what: &str, error: &PublishError) -> PortError {
         PublishErrorKind::TimedOut => PortError::Timeout { what },
         PublishErrorKind::MaxPayloadExceeded => PortError::Refused { what, why },
         PublishErrorKind::MaxAckPending => PortError::Full { what, retry_after_ms: 500 },
-        // The server's words for `DiscardPolicy::New` on a full stream, and for a full disk.
+        // The server returns these messages for a full stream with `DiscardPolicy::New` and for a full disk.
         _ if why.contains("maximum bytes exceeded") || why.contains("maximum messages exceeded") || why.contains("insufficient") => {
             PortError::Full { what, retry_after_ms: 5_000 }
         }
@@ -160,9 +159,9 @@ fn publish_error(what: &str, error: &PublishError) -> PortError {
     }
 }
 
-/// Doubles up to two seconds, with half of it by chance: a mesh does not come back all at once.
+/// The delay doubles up to two seconds. Half of it is random, so that the processes of a mesh do not all reconnect at once.
 fn reconnect_delay(attempts: usize) -> Duration {
     let longest_ms = (50_u64 << attempts.min(6)).min(RECONNECT_MAX_MS);
-    let chance = std::hash::RandomState::new().build_hasher().finish();
-    Duration::from_millis(longest_ms / 2 + chance % (longest_ms / 2 + 1))
+    let random = std::hash::RandomState::new().build_hasher().finish();
+    Duration::from_millis(longest_ms / 2 + random % (longest_ms / 2 + 1))
 }

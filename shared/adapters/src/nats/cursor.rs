@@ -17,7 +17,7 @@ use picket_core::ports::{Delivery, PortError, PortResult, Subscription};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::bus::REQUEST;
+use super::bus::REQUEST_TIMEOUT;
 use super::payload;
 
 /// Time after which the server redelivers unacknowledged messages. It rarely applies, because a process that attaches gets them
@@ -27,7 +27,7 @@ const ACK_WAIT: Duration = Duration::from_secs(600);
 const PENDING_MAX: i64 = 4_096;
 
 /// A message that was delivered and is not acknowledged yet.
-struct InHand {
+struct PendingMessage {
     delivery: Delivery,
     /// The subject for the acknowledgement.
     reply: String,
@@ -36,7 +36,7 @@ struct InHand {
 pub(super) struct Cursor {
     from: Subscription,
     consumer: Option<Consumer<Config>>,
-    in_hand: VecDeque<InHand>,
+    pending: VecDeque<PendingMessage>,
     /// All messages up to this sequence number are processed, even if the server has not received the acknowledgement.
     floor: u64,
 }
@@ -45,46 +45,46 @@ impl Cursor {
     pub(super) fn new(from: Subscription) -> PortResult<Self> {
         let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
         if from.durable.is_empty() || from.durable.len() > 128 || !from.durable.bytes().all(plain) {
-            let why = "a durable name is 1 to 128 letters, digits, - and _".to_owned();
+            let why = "a durable name must consist of 1 to 128 letters, digits, - and _".to_owned();
             return Err(PortError::Refused { what: format!("consumer `{}`", from.durable), why });
         }
-        Ok(Self { from, consumer: None, in_hand: VecDeque::new(), floor: 0 })
+        Ok(Self { from, consumer: None, pending: VecDeque::new(), floor: 0 })
     }
 
     /// Discards the consumer and the pending messages. The next pull delivers all unacknowledged messages again.
     pub(super) fn detach(&mut self) {
         self.consumer = None;
-        self.in_hand.clear();
+        self.pending.clear();
     }
 
     /// Returns up to `max` unacknowledged messages in order. Waits up to `wait` for the first one.
     pub(super) async fn pull(&mut self, stream: &Stream, from: &Subscription, max: usize, wait: Duration) -> PortResult<Vec<Delivery>> {
         if from.filter != self.from.filter {
-            return Err(self.other_filter(&self.from.filter));
+            return Err(self.filter_mismatch(&self.from.filter));
         }
         let max = max.min(PENDING_MAX as usize);
         let consumer = self.attach(stream).await?;
-        if self.in_hand.len() < max {
-            self.fetch(&consumer, max - self.in_hand.len(), None).await?;
+        if self.pending.len() < max {
+            self.fetch(&consumer, max - self.pending.len(), None).await?;
         }
-        if self.in_hand.is_empty() && max > 0 && !wait.is_zero() {
+        if self.pending.is_empty() && max > 0 && !wait.is_zero() {
             self.fetch(&consumer, 1, Some(wait)).await?;
-            if !self.in_hand.is_empty() && max > 1 {
+            if !self.pending.is_empty() && max > 1 {
                 self.fetch(&consumer, max - 1, None).await?;
             }
         }
-        Ok(self.in_hand.iter().take(max).map(|message| message.delivery.clone()).collect())
+        Ok(self.pending.iter().take(max).map(|message| message.delivery.clone()).collect())
     }
 
     /// Acknowledges all messages up to `sequence`, and waits for the server's confirmation.
     pub(super) async fn acknowledge(&mut self, client: &async_nats::Client, sequence: u64) -> PortResult<()> {
         self.floor = self.floor.max(sequence);
-        let done = self.in_hand.iter().take_while(|message| message.delivery.sequence <= sequence).count();
+        let done = self.pending.iter().take_while(|message| message.delivery.sequence <= sequence).count();
         // The message is not pending: it was acknowledged earlier, or it was delivered before a detach. In the second case, `fetch` skips
         // the message when the server delivers it again.
         let Some(last) = done.checked_sub(1) else { return Ok(()) };
-        let reply = self.in_hand[last].reply.clone();
-        self.in_hand.drain(..done);
+        let reply = self.pending[last].reply.clone();
+        self.pending.drain(..done);
         let what = || format!("acknowledging for {}", self.from.durable);
         client
             .request(reply, "+ACK".into())
@@ -102,7 +102,7 @@ impl Cursor {
             None => consumer.fetch().max_messages(max).messages().await,
         };
         let mut batch = batch.map_err(|error| unavailable(error.to_string()))?;
-        let deadline = tokio::time::Instant::now() + wait.unwrap_or_default() + REQUEST;
+        let deadline = tokio::time::Instant::now() + wait.unwrap_or_default() + REQUEST_TIMEOUT;
         loop {
             let next = tokio::time::timeout_at(deadline, batch.next())
                 .await
@@ -111,7 +111,7 @@ impl Cursor {
             let message = message.map_err(|error| unavailable(error.to_string()))?;
             let sequence = message.info().map_err(|error| unavailable(error.to_string()))?.stream_sequence;
             // Skips a message that is pending or processed. The server delivers such a message again if it has lost its state.
-            if sequence <= self.in_hand.back().map_or(self.floor, |last| last.delivery.sequence) {
+            if sequence <= self.pending.back().map_or(self.floor, |last| last.delivery.sequence) {
                 continue;
             }
             let gzip = message
@@ -121,7 +121,7 @@ impl Cursor {
                 .is_some_and(|encoding| encoding.as_str() == payload::GZIP);
             let batch = payload::decode(&message.payload, gzip).map(std::sync::Arc::new);
             let reply = message.reply.as_ref().map(ToString::to_string).unwrap_or_default();
-            self.in_hand.push_back(InHand { delivery: Delivery { batch, sequence }, reply });
+            self.pending.push_back(PendingMessage { delivery: Delivery { batch, sequence }, reply });
         }
     }
 
@@ -151,7 +151,7 @@ impl Cursor {
         let consumer: Consumer<Config> = stream.get_consumer(&self.name(newest)).await.map_err(|error| unavailable(error.to_string()))?;
         let info = consumer.cached_info();
         if info.config.filter_subject != self.from.filter {
-            return Err(self.other_filter(&info.config.filter_subject));
+            return Err(self.filter_mismatch(&info.config.filter_subject));
         }
         let acknowledged = acknowledged(info);
         let consumer =
@@ -185,7 +185,7 @@ impl Cursor {
         let consumer =
             created.map_err(|error| PortError::Unavailable { what: format!("consumer {}", self.from.durable), why: error.to_string() })?;
         if consumer.cached_info().config.filter_subject != self.from.filter {
-            return Err(self.other_filter(&consumer.cached_info().config.filter_subject));
+            return Err(self.filter_mismatch(&consumer.cached_info().config.filter_subject));
         }
         self.floor = after;
         self.consumer = Some(consumer.clone());
@@ -200,7 +200,7 @@ impl Cursor {
         name.strip_prefix(&self.from.durable)?.strip_prefix("-g")?.parse().ok()
     }
 
-    fn other_filter(&self, found: &str) -> PortError {
+    fn filter_mismatch(&self, found: &str) -> PortError {
         let why = format!("the durable consumer exists with the filter `{found}`, not `{}`: choose another durable name", self.from.filter);
         PortError::Refused { what: format!("consumer {}", self.from.durable), why }
     }
@@ -209,7 +209,7 @@ impl Cursor {
 /// Removes an obsolete consumer. If this fails, the next attach tries again.
 async fn remove(stream: &Stream, name: &str) {
     if let Err(error) = stream.delete_consumer(name).await {
-        tracing::debug!(%error, consumer = name, "a consumer that nobody needs is still there");
+        tracing::debug!(%error, consumer = name, "cannot delete an obsolete consumer");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The bus on NATS JetStream: telemetry in a file-backed stream, the latest words in another.
+//! The bus on NATS JetStream. One file-backed stream holds telemetry, and another holds the latest value of each topic.
 
 mod bus;
 mod cursor;
@@ -11,6 +11,6 @@ mod tests;
 mod topics;
 
 pub use bus::JetStreamBus;
-pub use questions::{AskedQuestion, Questions};
+pub use questions::{IncomingQuestion, Questions};
 pub use streams::StreamSettings;
 pub use topics::topic_subject;

@@ -10,7 +10,7 @@ use std::io::Read as _;
 use std::time::Duration;
 
 /// Timeout for an answer.
-const ANSWER: Duration = Duration::from_secs(40);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum size of an uncompressed answer.
 const BYTES_MAX: u64 = 16 << 20;
 
@@ -21,7 +21,7 @@ impl JetStreamBus {
     /// Returns `NotFound` if no process answers on `subject`, and `Timeout` if the answer takes too long.
     pub async fn ask(&self, subject: &str, question: Vec<u8>) -> PortResult<Vec<u8>> {
         let what = format!("an answer on {subject}");
-        let request = Request::new().payload(question.into()).timeout(Some(ANSWER));
+        let request = Request::new().payload(question.into()).timeout(Some(ANSWER_TIMEOUT));
         let answer = self.client().send_request(subject.to_owned(), request).await.map_err(|error| failed(what.clone(), &error))?;
         unpack(&answer.payload).map_err(|why| PortError::Damaged { what, why })
     }
@@ -54,25 +54,25 @@ pub struct Questions {
 
 impl Questions {
     /// Returns the next question, or `None` if the connection is closed permanently.
-    pub async fn next(&mut self) -> Option<AskedQuestion> {
+    pub async fn next(&mut self) -> Option<IncomingQuestion> {
         loop {
             let message = self.subscriber.next().await?;
             // Skips questions without a reply subject, because no answer can be sent.
             if let Some(reply) = message.reply {
-                return Some(AskedQuestion { text: message.payload.to_vec(), client: self.client.clone(), reply });
+                return Some(IncomingQuestion { text: message.payload.to_vec(), client: self.client.clone(), reply });
             }
         }
     }
 }
 
 /// A question and the subject for its answer.
-pub struct AskedQuestion {
+pub struct IncomingQuestion {
     pub text: Vec<u8>,
     client: Client,
     reply: Subject,
 }
 
-impl AskedQuestion {
+impl IncomingQuestion {
     /// Compresses and sends the answer.
     ///
     /// # Errors
@@ -83,15 +83,15 @@ impl AskedQuestion {
         GzEncoder::new(answer, Compression::fast()).read_to_end(&mut packed).map_err(|error| refused(error.to_string()))?;
         let limit = self.client.server_info().max_payload;
         if packed.len() > limit {
-            return Err(refused(format!("it has {} bytes, and the server takes {limit}", packed.len())));
+            return Err(refused(format!("it has {} bytes, but the server's limit is {limit}", packed.len())));
         }
         let sent = self.client.publish(self.reply, packed.into()).await;
-        sent.map_err(|error| PortError::Unavailable { what: "the asker".to_owned(), why: error.to_string() })
+        sent.map_err(|error| PortError::Unavailable { what: "the requester".to_owned(), why: error.to_string() })
     }
 }
 
 fn unpack(packed: &[u8]) -> Result<Vec<u8>, String> {
     let mut text = Vec::new();
     GzDecoder::new(packed).take(BYTES_MAX + 1).read_to_end(&mut text).map_err(|error| error.to_string())?;
-    if text.len() as u64 > BYTES_MAX { Err(format!("it unpacks to more than {BYTES_MAX} bytes")) } else { Ok(text) }
+    if text.len() as u64 > BYTES_MAX { Err(format!("it decompresses to more than {BYTES_MAX} bytes")) } else { Ok(text) }
 }

@@ -1,32 +1,27 @@
-//! A nats-server child with JetStream on disk: what the demo and the tests run against.
+//! Runs nats-server as a child process with JetStream on disk, for the demo and the tests.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long a server may take until it answers: it replays its files first.
-const READY: Duration = Duration::from_secs(20);
+/// The startup timeout. The server replays its files before it accepts connections.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Why no server runs.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
-    /// The program is not installed.
     #[error("nats-server was found neither on the PATH nor in /usr/sbin: install it (Debian, Ubuntu: `apt-get install nats-server`)")]
     Missing,
-    /// Its files or process could not be made.
+    /// The server's files or process could not be created.
     #[error("nats-server in {dir}: {error}")]
     Io {
-        /// Its data directory.
         dir: PathBuf,
-        /// What went wrong.
         error: std::io::Error,
     },
-    /// It ended or did not listen in time.
+    /// The server exited or did not listen in time.
     #[error("nats-server in {dir} did not start: {log}")]
     NotReady {
-        /// Its data directory.
         dir: PathBuf,
-        /// The end of its log.
+        /// The last lines of the server's log.
         log: String,
     },
 }
@@ -39,32 +34,29 @@ pub struct NatsChild {
 }
 
 impl NatsChild {
-    /// Where clients connect.
     #[must_use]
     pub fn url(&self) -> String {
         format!("nats://127.0.0.1:{}", self.port)
     }
 
-    /// Its port: give it to [`spawn`] again after a kill.
+    /// Pass this port to [`spawn`] to restart the server after a kill.
     #[must_use]
     pub const fn port(&self) -> u16 {
         self.port
     }
 
-    /// Its process id.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Whether it has ended.
     pub fn has_ended(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(Some(_)) | Err(_))
     }
 
-    /// SIGKILL, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
-        // Both fail only when it has ended already.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -76,18 +68,18 @@ impl Drop for NatsChild {
     }
 }
 
-/// Whether the program is there.
+/// Checks that nats-server is installed.
 ///
 /// # Errors
-/// [`SpawnError::Missing`], which names the package.
+/// Returns [`SpawnError::Missing`], which names the package to install.
 pub fn installed() -> Result<(), SpawnError> {
     find().map(drop).ok_or(SpawnError::Missing)
 }
 
-/// Starts a server on 127.0.0.1 with its streams under `data_dir`; port 0 takes a free one. Blocks until it listens.
+/// Starts a server on 127.0.0.1 with its streams under `data_dir`; port 0 selects a free port. Blocks until it listens.
 ///
 /// # Errors
-/// [`SpawnError`] naming the package when it is not installed, and the end of its log when it does not start.
+/// Returns an error if the program is not installed or does not start. In the second case the error includes the end of its log.
 pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
     let io = |error| SpawnError::Io { dir: data_dir.to_owned(), error };
     let program = find().ok_or(SpawnError::Missing)?;
@@ -100,19 +92,19 @@ pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
     let mut command = Command::new(program);
     command.arg("--config").arg(&config_path).stdin(Stdio::null()).stdout(log.try_clone().map_err(io)?).stderr(log);
     let mut server = NatsChild { child: command.spawn().map_err(io)?, port };
-    let deadline = Instant::now() + READY;
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
     while Instant::now() < deadline && !server.has_ended() {
-        // It opens its port after JetStream has recovered.
+        // The server opens its port after JetStream has recovered.
         if std::net::TcpStream::connect(("127.0.0.1", port)).is_ok() {
             return Ok(server);
         }
         std::thread::sleep(Duration::from_millis(20));
     }
     server.kill();
-    Err(SpawnError::NotReady { dir: data_dir.to_owned(), log: end_of(&log_path) })
+    Err(SpawnError::NotReady { dir: data_dir.to_owned(), log: log_tail(&log_path) })
 }
 
-/// Quoted as JSON is: the configuration language reads the same strings.
+/// Quotes the path as JSON, because the configuration language uses the same string syntax.
 fn config(data_dir: &Path, port: u16) -> String {
     let store = serde_json::Value::from(data_dir.join("jetstream").to_string_lossy().into_owned());
     format!(
@@ -128,13 +120,12 @@ fn find() -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-fn end_of(log: &Path) -> String {
+fn log_tail(log: &Path) -> String {
     let text = std::fs::read_to_string(log).unwrap_or_else(|error| error.to_string());
     let lines: Vec<_> = text.lines().rev().take(5).collect();
     lines.into_iter().rev().collect::<Vec<_>>().join(" | ")
 }
 
-/// A port that nobody listens on now.
 fn free_port() -> std::io::Result<u16> {
     Ok(std::net::TcpListener::bind(("127.0.0.1", 0))?.local_addr()?.port())
 }

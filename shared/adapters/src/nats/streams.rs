@@ -1,34 +1,33 @@
-//! The two streams, and the check that the server runs them as they were asked for.
+//! Defines the two streams and verifies that the server has applied their settings.
 
 use async_nats::jetstream::Context;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, RetentionPolicy, StorageType, Stream};
 use picket_core::ports::{PortError, PortResult};
 use std::time::Duration;
 
-/// The stream of telemetry.
 pub(super) const TELEMETRY: &str = "TELEMETRY";
-/// The stream of the latest words.
+/// The stream with the latest value of each topic.
 pub(super) const TOPICS: &str = "PICKET_TOPICS";
 
-/// Bounds of the streams. Every process of a mesh uses the same.
+/// The limits of the streams. All processes of a mesh use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamSettings {
-    /// Most bytes of telemetry on disk. When they are there, publishing is refused (`Full`) until the oldest grow too old.
+    /// The maximum size of telemetry on disk. At this size, publishing returns `Full` until old messages expire.
     pub telemetry_max_bytes: i64,
     /// Telemetry older than this is dropped.
     pub telemetry_max_age_s: u64,
     /// A batch published again within this time is not stored again.
     pub duplicate_window_s: u64,
-    /// Most bytes of topics on disk; beyond, the oldest words go.
+    /// The maximum size of topics on disk. Beyond it, the server drops the oldest values.
     pub topics_max_bytes: i64,
-    /// A topic not spoken of for this long is dropped.
+    /// A topic without an update for this long is dropped.
     pub topics_max_age_s: u64,
 }
 
 impl Default for StreamSettings {
     fn default() -> Self {
         Self {
-            // Compressed telemetry of 40 services at 5 s and 20 times real time is about 0.2 MB/s: 0.7 GB in the hour it is kept.
+            // 40 services that report every 5 s at 20 times real time produce about 0.2 MB/s compressed, or 0.7 GB per hour of retention.
             telemetry_max_bytes: 2 << 30,
             telemetry_max_age_s: 3_600,
             duplicate_window_s: 120,
@@ -39,8 +38,7 @@ impl Default for StreamSettings {
 }
 
 impl StreamSettings {
-    /// Telemetry leaves by age alone. A full stream refuses the newest (`DiscardPolicy::New`) instead of dropping the oldest: the
-    /// refusal reaches the sender as a retry delay, while a drop would be silent.
+    /// Telemetry is removed only by age. A full stream rejects new messages (`DiscardPolicy::New`), because the sender then gets a retry delay. Dropping old messages would lose them silently.
     fn telemetry(&self) -> Config {
         Config {
             name: TELEMETRY.to_owned(),
@@ -56,7 +54,7 @@ impl StreamSettings {
         }
     }
 
-    /// One word per topic, and direct reads: Debian's nats-server 2.9 refuses the key-value bucket of newer clients.
+    /// Keeps one value per topic and allows direct reads. This replaces a key-value bucket, which Debian's nats-server 2.9 rejects from newer clients.
     fn topics(&self) -> Config {
         Config {
             name: TOPICS.to_owned(),
@@ -74,7 +72,7 @@ impl StreamSettings {
         }
     }
 
-    /// Creates or updates both streams and compares what the server says it runs with what was asked.
+    /// Creates or updates both streams, and compares the settings that the server reports with the requested ones.
     pub(super) async fn ensure(&self, context: &Context) -> PortResult<(Stream, Stream)> {
         Ok((ensure(context, self.telemetry()).await?, ensure(context, self.topics()).await?))
     }
@@ -90,13 +88,13 @@ async fn ensure(context: &Context, wanted: Config) -> PortResult<Stream> {
         return Ok(stream);
     }
     let why = format!(
-        "the server runs it with other settings than asked for ({}): use nats-server 2.9 or newer, or delete the stream",
+        "the server did not apply the requested settings ({}): use nats-server 2.9 or newer, or delete the stream",
         different.join("; ")
     );
     Err(PortError::Refused { what: format!("NATS stream {name}"), why })
 }
 
-/// A server silently ignores options it does not know: only its echo tells.
+/// A server silently ignores unknown options, so only the configuration that it reports reveals them.
 fn differences(wanted: &Config, got: &Config) -> Vec<String> {
     let pairs = [
         ("subjects", format!("{:?}", wanted.subjects), format!("{:?}", got.subjects)),
@@ -122,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_option_that_a_server_ignored_is_named() {
+    fn reports_ignored_option() {
         let wanted = StreamSettings::default().topics();
         let mut got = wanted.clone();
         assert!(differences(&wanted, &got).is_empty());

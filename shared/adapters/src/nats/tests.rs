@@ -31,7 +31,7 @@ async fn conforms() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_process_gets_in_order_what_a_dead_one_had_in_hand() {
+async fn redelivers_in_order_after_process_dies() {
     let (_dir, server) = server().await;
     let first = connect(&server).await;
     for n in 1..=6 {
@@ -80,7 +80,7 @@ async fn restarts_leave_no_consumers_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_whose_consumer_is_gone_goes_on_where_it_was() {
+async fn resumes_after_consumer_is_deleted() {
     let (_dir, server) = server().await;
     let bus = connect(&server).await;
     for n in 1..=3 {
@@ -103,7 +103,7 @@ async fn a_reader_whose_consumer_is_gone_goes_on_where_it_was() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_unreadable_is_delivered_as_such() {
+async fn delivers_invalid_payload_as_error() {
     let (_dir, server) = server().await;
     let bus = connect(&server).await;
     let client = async_nats::connect(server.url()).await.unwrap();
@@ -116,7 +116,7 @@ async fn what_is_unreadable_is_delivered_as_such() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_stream_pushes_back_and_keeps_what_it_has() {
+async fn full_stream_rejects_new_batches() {
     let (_dir, server) = server().await;
     let settings = StreamSettings { telemetry_max_bytes: 8_192, ..StreamSettings::default() };
     let bus = JetStreamBus::connect(&server.url(), settings).await.unwrap();
@@ -127,14 +127,14 @@ async fn a_full_stream_pushes_back_and_keeps_what_it_has() {
             Ok(()) => accepted.push(n),
             Err(error) => break error,
         }
-        assert!(n < 1_000, "8 KiB hold no thousand batches");
+        assert!(n < 1_000, "8 KiB cannot hold 1000 batches");
     };
     assert!(matches!(refused, PortError::Full { .. }), "{refused:?}");
     let values: Vec<_> = bus.pull(&reader("sre"), 1_000, 1_000).await.unwrap().iter().map(value).collect();
     assert_eq!(values, accepted);
 }
 
-/// Publishes 1..=`last`, each until it is acknowledged, and tells of each.
+/// Publishes 1..=`last`, retries each batch until it is acknowledged, and reports the progress.
 async fn publish_all(bus: JetStreamBus, last: u32, progress: tokio::sync::watch::Sender<u32>) {
     for n in 1..=last {
         while bus.publish(&batch("east", n), &key(n)).await.is_err() {
@@ -145,7 +145,7 @@ async fn publish_all(bus: JetStreamBus, last: u32, progress: tokio::sync::watch:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn kill_9_of_the_server_loses_and_doubles_nothing_acknowledged() {
+async fn server_kill_neither_loses_nor_duplicates_batches() {
     const LAST: u32 = 600;
     let (dir, mut server) = server().await;
     let bus = connect(&server).await;
@@ -170,7 +170,7 @@ async fn kill_9_of_the_server_loses_and_doubles_nothing_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_goes_on_after_kill_9_of_the_server() {
+async fn reader_resumes_after_server_kill() {
     let (dir, mut server) = server().await;
     let bus = connect(&server).await;
     for n in 1..=4 {
@@ -179,7 +179,7 @@ async fn a_reader_goes_on_after_kill_9_of_the_server() {
     let pulled = bus.pull(&reader("sre"), 2, 1_000).await.unwrap();
     bus.acknowledge(&reader("sre"), pulled[1].sequence).await.unwrap();
     server.kill();
-    assert!(bus.pull(&reader("sre"), 9, 50).await.is_err(), "a dead server is an error, not silence");
+    assert!(bus.pull(&reader("sre"), 9, 50).await.is_err(), "pulling from a dead server must fail");
     let _server = spawn(dir.path(), server.port()).expect("nats-server again");
     let values: Vec<_> = loop {
         // Reconnecting takes a moment; each attempt has its own deadline.
@@ -191,27 +191,27 @@ async fn a_reader_goes_on_after_kill_9_of_the_server() {
 }
 
 #[tokio::test]
-async fn no_server_is_said_within_the_deadline() {
+async fn connect_fails_without_server() {
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let error = JetStreamBus::connect(&format!("nats://127.0.0.1:{free}"), StreamSettings::default()).await.unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_gateway_buffers_within_its_bound_while_the_server_is_away() {
+async fn gateway_buffers_up_to_limit_during_outage() {
     use crate::otlp::BusIngestor;
     use futures::FutureExt;
     use picket_core::ports::TelemetryIngestor;
     let (dir, mut server) = server().await;
     let bus = std::sync::Arc::new(connect(&server).await);
-    let ingestor = BusIngestor::new(std::sync::Arc::clone(&bus), 2).with_patience(Duration::from_secs(60));
+    let ingestor = BusIngestor::new(std::sync::Arc::clone(&bus), 2).with_publish_timeout(Duration::from_secs(60));
     server.kill();
     let mut held = Box::pin(ingestor.ingest(vec![batch("east", 1), batch("east", 2)]));
-    assert!((&mut held).now_or_never().is_none(), "held, not answered");
+    assert!((&mut held).now_or_never().is_none(), "the request must stay pending");
     let refused = ingestor.ingest(vec![batch("east", 3)]).await;
     assert!(matches!(refused, Err(PortError::Full { .. })), "{refused:?}");
     let _server = spawn(dir.path(), server.port()).expect("nats-server again");
-    held.await.expect("it goes on by itself");
+    held.await.expect("the request succeeds after the restart");
     ingestor.ingest(vec![batch("east", 3)]).await.expect("there is room again");
     let values: Vec<_> = bus.pull(&reader("sre"), 9, 5_000).await.unwrap().iter().map(value).collect();
     assert_eq!(values, [1, 2, 3]);

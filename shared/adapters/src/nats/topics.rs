@@ -1,24 +1,24 @@
-//! Topics as subjects: `graph.east` is kept under `topics.graph.east`.
+//! Maps topics to subjects: `graph.east` is stored under `topics.graph.east`.
 
 use async_nats::jetstream::stream::{DirectGetErrorKind, Stream};
 use picket_core::ports::{PortError, PortResult, TopicValue};
 
 const ROOT: &str = "topics.";
 
-/// The subject of a topic: tokens of letters, digits, `-` and `_`, joined by dots.
+/// Returns the subject of a topic. A topic consists of tokens of letters, digits, `-` and `_`, joined by dots.
 ///
 /// # Errors
-/// `Refused` for anything else.
+/// Returns `Refused` if the topic is invalid.
 pub fn topic_subject(topic: &str) -> PortResult<String> {
     let token = |token: &str| !token.is_empty() && token.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
     if topic.len() <= 255 && topic.split('.').all(token) {
         return Ok(format!("{ROOT}{topic}"));
     }
-    let why = "a topic is tokens of letters, digits, - and _, joined by dots, of at most 255 bytes".to_owned();
+    let why = "a topic must consist of dot-separated tokens of letters, digits, - and _, and have at most 255 bytes".to_owned();
     Err(PortError::Refused { what: format!("topic `{topic}`"), why })
 }
 
-/// Words after `since` on topics that begin with `prefix`, oldest first. One request per word, and one that finds no more.
+/// Returns the values after revision `since` of the topics that start with `prefix`, oldest first. Sends one request per value, plus one to find the end.
 pub(super) async fn latest(stream: &Stream, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
     // The server matches whole tokens; the rest of the prefix is matched here.
     let filter = match prefix.rsplit_once('.') {

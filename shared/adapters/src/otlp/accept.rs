@@ -1,4 +1,4 @@
-//! What both protocols do with a request: who sends it, is there room, is it on the bus.
+//! Request handling that gRPC and HTTP share: authentication, the concurrency limit and publishing.
 
 use super::batches::Rejected;
 use super::gateway::{GatewayConfig, TokenGrant};
@@ -28,10 +28,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// When a sender should come again, if the bus did not say.
+/// The retry delay for senders if the bus does not specify one.
 const RETRY_AFTER_MS: u64 = 2_000;
 
-/// A request that was turned away whole.
+/// The rejection of a whole request.
 #[derive(Debug)]
 pub(super) struct Refusal {
     pub(super) reason: Reason,
@@ -44,7 +44,7 @@ impl Refusal {
         Self { reason, message: message.into(), retry_after_ms: None }
     }
 
-    /// Nothing is wrong with the request: it may come again.
+    /// Returns a retryable refusal for a request that timed out.
     pub(super) fn too_slow(message: &str) -> Self {
         Self::retry(Reason::TooSlow, message, RETRY_AFTER_MS)
     }
@@ -53,7 +53,7 @@ impl Refusal {
         Self { reason, message: message.into(), retry_after_ms: Some(retry_after_ms) }
     }
 
-    /// The header that tells a sender when to come again; none where that would not help.
+    /// Returns the `Retry-After` header, or no header if a retry would not help.
     pub(super) fn retry_after(&self) -> HeaderMap {
         let wait = self.retry_after_ms.map(|wait_ms| (RETRY_AFTER, HeaderValue::from(wait_ms.div_ceil(1_000).max(1))));
         wait.into_iter().collect()
@@ -74,7 +74,7 @@ impl Refusal {
 #[derive(Debug)]
 pub(super) struct Intake<I> {
     ingestor: Arc<I>,
-    /// By the token's digest, so that comparing tells nothing of a token by its timing.
+    /// Keyed by the token's digest, so that the timing of a lookup reveals nothing about a token.
     grants: HashMap<String, TokenGrant>,
     /// Tokens that are renewed while the gateway runs.
     token_files: Vec<(Arc<TokenFile>, TokenGrant)>,
@@ -101,18 +101,18 @@ impl<I: TelemetryIngestor> Intake<I> {
         }
     }
 
-    /// Whose token it is, and a place among the requests in hand.
+    /// Authenticates the sender and reserves a slot for the request.
     pub(super) fn admit(&self, headers: &HeaderMap) -> Result<(TokenGrant, OwnedSemaphorePermit), Refusal> {
-        let grant = shown_token(headers).and_then(|token| self.grant(&Digest::of(token.as_bytes())));
+        let grant = request_token(headers).and_then(|token| self.grant(&Digest::of(token.as_bytes())));
         let grant = grant.ok_or_else(|| {
             let how =
                 "send `Authorization: Bearer TOKEN` with the token of your cluster, or the token as the password of basic authentication";
             Refusal::new(Reason::Unauthenticated, how)
         })?;
-        let place = Arc::clone(&self.requests)
+        let slot = Arc::clone(&self.requests)
             .try_acquire_owned()
             .map_err(|_| Refusal::retry(Reason::Full, "too many requests at once", RETRY_AFTER_MS))?;
-        Ok((grant.clone(), place))
+        Ok((grant.clone(), slot))
     }
 
     fn grant(&self, shown: &Digest) -> Option<&TokenGrant> {
@@ -120,12 +120,12 @@ impl<I: TelemetryIngestor> Intake<I> {
         self.grants.get(&shown.0).or_else(|| of_file().map(|(_, grant)| grant))
     }
 
-    /// Event time now: of signals that say no time of their own.
+    /// Returns the current event time, which is used for signals without a timestamp.
     pub(super) fn now(&self) -> Timestamp {
         self.clock.now()
     }
 
-    /// An OTLP request, onto the bus. `Ok` tells which of its signals are no measurements.
+    /// Publishes an OTLP request on the bus. Returns the counts of invalid signals.
     pub(super) async fn export<R: Export>(&self, grant: &TokenGrant, request: &R) -> Result<Rejected, Refusal> {
         let (batches, rejected) = request.normalise(&grant.cluster, self.now());
         self.publish(grant, batches).await?;
@@ -133,7 +133,6 @@ impl<I: TelemetryIngestor> Intake<I> {
         Ok(rejected)
     }
 
-    /// Batches, onto the bus.
     pub(super) async fn publish(&self, grant: &TokenGrant, mut batches: Vec<SignalBatch>) -> Result<(), Refusal> {
         if batches.is_empty() {
             return Ok(());
@@ -147,14 +146,14 @@ impl<I: TelemetryIngestor> Intake<I> {
         Ok(())
     }
 
-    /// Counts a refusal where it is answered.
+    /// Counts a refusal. Call this where the response is sent.
     pub(super) fn count(&self, refusal: &Refusal) {
         self.rejections.count(refusal.reason, 1);
     }
 }
 
-/// The token of a sender. Those that can set no header but have a user and password in their address, as Falco, show it as the password.
-fn shown_token(headers: &HeaderMap) -> Option<String> {
+/// Returns the bearer token or the password of basic authentication. Senders such as Falco cannot set headers, but can have a password in their URL.
+fn request_token(headers: &HeaderMap) -> Option<String> {
     let (scheme, credentials) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     let credentials = credentials.trim();
     if scheme.eq_ignore_ascii_case("bearer") {
@@ -164,11 +163,11 @@ fn shown_token(headers: &HeaderMap) -> Option<String> {
     String::from_utf8(pair).ok()?.split_once(':').map(|(_, password)| password.trim().to_owned())
 }
 
-/// One of OTLP's three requests.
+/// One of the three OTLP request types.
 pub(super) trait Export: prost::Message + Default + DeserializeOwned + Send + Sync + 'static {
     type Response: prost::Message + Default + Serialize + Send + 'static;
     fn normalise(&self, cluster: &ClusterName, received_at: Timestamp) -> (Vec<SignalBatch>, Rejected);
-    /// `partial_success` is set only when something was turned away.
+    /// Sets `partial_success` only if signals were rejected.
     fn response(rejected: &Rejected) -> Self::Response;
 }
 

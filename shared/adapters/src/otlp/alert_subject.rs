@@ -1,5 +1,4 @@
-//! What an alert is about, by its labels. Prometheus keeps an exporter's own labels beside those of the object that it measures, so a label
-//! counts only when it names the object.
+//! Finds the subject of an alert from its labels. Prometheus mixes an exporter's labels with those of the measured object, and only the latter are used.
 
 use super::resource::owner_of_pod;
 use std::collections::BTreeMap;
@@ -13,28 +12,27 @@ const WORKLOADS: [(&str, &str); 9] = [
     ("daemonset", "DaemonSet"),
     ("k8s_daemonset_name", "DaemonSet"),
     ("cronjob", "CronJob"),
-    // An autoscaler is named after what it scales, by all usual tools.
+    // All common tools name an autoscaler after the workload that it scales.
     ("horizontalpodautoscaler", "Deployment"),
     ("hpa", "Deployment"),
 ];
-/// What `workload_type` of the Kubernetes mixin says.
+/// The values of the label `workload_type` in the Kubernetes mixin.
 const WORKLOAD_TYPES: [&str; 5] = ["Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job"];
 const NAMESPACES: [&str; 4] = ["namespace", "kubernetes_namespace", "k8s_namespace_name", "service_namespace"];
 const PODS: [&str; 4] = ["pod", "pod_name", "kubernetes_pod_name", "k8s_pod_name"];
 const NODES: [&str; 6] = ["node", "nodename", "node_name", "kubernetes_node", "k8s_node_name", "kubernetes_io_hostname"];
 const SERVICES: [&str; 6] = ["service", "service_name", "app", "app_kubernetes_io_name", "k8s_app", "job"];
-/// Labels that an exporter can have in common with its object. Where one of them was renamed, the plain ones are the exporter's.
+/// Prometheus adds this prefix if the exporter and the object have the same label. If any of these is present, the unprefixed labels describe the exporter.
 const RENAMED: [&str; 6] =
     ["exported_namespace", "exported_pod", "exported_container", "exported_node", "exported_service", "exported_job"];
 
-/// What an alert is about.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct AlertSubject {
-    /// Empty for a node, and where no label says it.
+    /// Empty for a node, or if no label names a namespace.
     pub(super) namespace: String,
-    /// The kind of `name`, as Kubernetes writes it; `Alert` for the alert itself, when it names nothing else.
+    /// The Kubernetes kind, or `Alert` if the alert names no object.
     pub(super) kind: String,
-    /// Empty when nothing has a name, not even the alert.
+    /// Empty if neither an object nor the alert has a name.
     pub(super) name: String,
     pub(super) pod: Option<String>,
     pub(super) node: Option<String>,
@@ -42,7 +40,7 @@ pub(super) struct AlertSubject {
 
 struct Labels<'a> {
     all: &'a BTreeMap<String, String>,
-    /// The plain labels of [`RENAMED`] are the exporter's.
+    /// Whether a label of [`RENAMED`] is present.
     is_renamed: bool,
 }
 
@@ -55,19 +53,19 @@ impl<'a> Labels<'a> {
         self.plain(&format!("exported_{name}"))
     }
 
-    /// A label that exporters do not have.
+    /// Returns a label that only the measured object can have.
     fn of_object(&self, name: &str) -> Option<&'a str> {
         self.renamed(name).or_else(|| self.plain(name))
     }
 
-    /// A label that exporters may have, too.
+    /// Returns the object's value of a label that the exporter may also have.
     fn shared(&self, names: &[&str]) -> Option<&'a str> {
         let renamed = names.iter().find_map(|name| self.renamed(name));
         renamed.or_else(|| if self.is_renamed { None } else { names.iter().find_map(|name| self.plain(name)) })
     }
 }
 
-/// Reads the labels of the alert `name`.
+/// Returns the subject of the alert `name`.
 pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> AlertSubject {
     let labels = Labels { all, is_renamed: RENAMED.iter().any(|label| all.get(*label).is_some_and(|text| !text.is_empty())) };
     let namespace = labels.shared(&NAMESPACES).or_else(|| NAMESPACES.iter().find_map(|label| labels.plain(label)));
@@ -99,8 +97,8 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
         let (kind, workload) = owner_of_pod(pod);
         return of(kind, workload);
     }
-    let is_target = speaks_of_objects(name);
-    if let Some(service) = SERVICES.iter().filter_map(|label| labels.shared(&[label])).map(bare).find(|s| is_target || !is_exporter(s)) {
+    let is_target = is_about_objects(name);
+    if let Some(service) = SERVICES.iter().filter_map(|label| labels.shared(&[label])).map(strip_qualifiers).find(|s| is_target || !is_exporter(s)) {
         return of("Deployment", service);
     }
     if let Some((host, namespace)) =
@@ -116,7 +114,7 @@ fn workload(labels: &Labels<'_>) -> Option<(&'static str, String)> {
         return Some(found);
     }
     if let Some(job) = labels.of_object("job_name") {
-        // The jobs of a schedule are named by it and the minute.
+        // A CronJob names its Jobs after itself and the scheduled minute.
         let schedule = job.rsplit_once('-').filter(|(_, minute)| minute.len() >= 8 && minute.bytes().all(|b| b.is_ascii_digit()));
         return Some(schedule.map_or_else(|| ("Job", job.to_owned()), |(schedule, _)| ("CronJob", schedule.to_owned())));
     }
@@ -124,37 +122,37 @@ fn workload(labels: &Labels<'_>) -> Option<(&'static str, String)> {
     Some((WORKLOAD_TYPES.into_iter().find(|known| known.eq_ignore_ascii_case(kind))?, name.to_owned()))
 }
 
-/// True for a pod that measured the object and is not the object.
+/// Returns whether the pod is the exporter that measured the subject.
 fn is_reporter(alert: &str, pod: &str, labels: &Labels<'_>) -> bool {
     let workload = owner_of_pod(pod).1;
-    // What is said of pods is said of exporters' pods as well; `job` then names the one that says it.
-    let is_said_of = speaks_of_objects(alert) && !is_about_nodes(alert, labels);
-    is_exporter(workload) && !is_said_of
+    // An alert about pods can also be about an exporter's pod. In that case `job` names the reporting exporter.
+    let is_subject = is_about_objects(alert) && !is_about_nodes(alert, labels);
+    is_exporter(workload) && !is_subject
 }
 
 fn is_exporter(name: &str) -> bool {
     ["exporter", "kube-state-metrics", "pushgateway", "cadvisor"].iter().any(|part| name.contains(part)) || name == "kubelet"
 }
 
-/// True for alerts on objects of Kubernetes and on targets, by the names that kube-prometheus and its like give them.
-fn speaks_of_objects(alert: &str) -> bool {
+/// Recognizes alerts on Kubernetes objects and scrape targets by the names that kube-prometheus and similar rule sets use.
+fn is_about_objects(alert: &str) -> bool {
     ["Kube", "Pod", "Container", "Target", "CPUThrottling"].iter().any(|start| alert.starts_with(start))
 }
 
-/// True for alerts on nodes, by such names or by the job that measures nodes.
+/// Recognizes alerts on nodes by their name or by the node exporter's job.
 fn is_about_nodes(alert: &str, labels: &Labels<'_>) -> bool {
     let rest = ["KubernetesNode", "KubeNode", "Kubelet", "Node", "Host"].iter().find_map(|start| alert.strip_prefix(start));
     let is_named = rest.is_some_and(|rest| !rest.starts_with("JS") && !rest.starts_with(|c: char| c.is_lowercase()));
-    is_named || (labels.plain("job").is_some_and(|job| bare(job).ends_with("node-exporter")) && !speaks_of_objects(alert))
+    is_named || (labels.plain("job").is_some_and(|job| strip_qualifiers(job).ends_with("node-exporter")) && !is_about_objects(alert))
 }
 
-/// A job of the Prometheus Operator is written `namespace/name`, a service of Traefik `name@provider`.
-fn bare(name: &str) -> &str {
+/// Extracts the name from `namespace/name` (Prometheus Operator jobs) or `name@provider` (Traefik services).
+fn strip_qualifiers(name: &str) -> &str {
     let name = name.rsplit('/').next().unwrap_or(name);
     name.split('@').next().unwrap_or(name)
 }
 
-/// The host of `host:port`, of `[v6]:port`, and of a host alone.
+/// Extracts the host from `host:port`, `[v6]:port` or `host`.
 fn host(instance: &str) -> Option<String> {
     let host = match instance.strip_prefix('[') {
         Some(v6) => v6.split(']').next()?,
@@ -164,7 +162,7 @@ fn host(instance: &str) -> Option<String> {
     (!host.is_empty()).then(|| host.to_owned())
 }
 
-/// The service and namespace that the address of a probe names: `redis://redis.shop.svc:6379`. An IP address names none.
+/// Returns the service and namespace in a probe address such as `redis://redis.shop.svc:6379`, or `None` for an IP address.
 fn service_of_url(address: &str) -> Option<(String, Option<String>)> {
     let authority = address.split_once("://").map_or(address, |(_, rest)| rest);
     let authority = authority.split(['/', '?']).next()?;
@@ -176,7 +174,7 @@ fn service_of_url(address: &str) -> Option<(String, Option<String>)> {
     let (name, namespace, third) = (parts.next()?, parts.next(), parts.next());
     match third {
         Some("svc") => Some((name.to_owned(), namespace.map(str::to_owned))),
-        // A public name is the outside's, and stays whole.
+        // An external host name is kept in full.
         _ => Some((host.clone(), None)),
     }
 }
@@ -191,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alert_is_about_the_object_and_not_about_its_exporter() {
+    fn subject_is_object_not_exporter() {
         let ksm = ("pod", "monitoring-kube-state-metrics-5c6b55bbf9-h892t");
         let ksm_job = ("job", "kube-state-metrics");
         let node_exporter =
@@ -250,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn renamed_labels_are_the_objects() {
+    fn prefers_exported_labels() {
         let exporter = [("namespace", "monitoring"), ("pod", "kube-state-metrics-5c6b55bbf9-h892t"), ("service", "kube-state-metrics")];
         let with = |more: &[(&'static str, &'static str)]| [&exporter[..], more].concat();
         assert_eq!(
@@ -266,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn other_ways_to_name_a_workload() {
+    fn reads_alternative_workload_labels() {
         assert_eq!(written("Slow", &[("namespace", "shop"), ("workload", "db"), ("workload_type", "statefulset")]), "shop StatefulSet/db");
         assert_eq!(written("Slow", &[("k8s_namespace_name", "shop"), ("k8s_deployment_name", "cart")]), "shop Deployment/cart");
         assert_eq!(written("Slow", &[("service_name", "cart"), ("service_namespace", "shop")]), "shop Deployment/cart");

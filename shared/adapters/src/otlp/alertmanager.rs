@@ -1,7 +1,7 @@
-//! Alertmanager's webhook (version 4), and Grafana's, which has the same form and calls itself version 1.
+//! Parses the webhooks of Alertmanager (version 4) and Grafana (version 1), which have the same format.
 
 use super::alert_subject::alert_subject;
-use super::attributes::{cleaned, insert_text};
+use super::attributes::{sanitize, insert_text};
 use super::batches::Batches;
 use super::json::body_text;
 use super::logs::BODY_BYTES_MAX;
@@ -14,30 +14,30 @@ use picket_core::time::Timestamp;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// Annotations that diagnosis shows, the first to be kept.
+/// The annotations that a diagnosis shows. They take precedence over labels if there are too many attributes.
 const ANNOTATIONS: [&str; 6] = ["summary", "description", "message", "runbook_url", "runbook", "dashboard_url"];
-/// Labels and attributes in which senders say how grave an alert is.
+/// Labels that may contain the severity of an alert.
 const SEVERITIES: [&str; 4] = ["severity", "priority", "level", "criticality"];
-/// The same message that comes again within this is one message on the bus.
+/// Timestamps are rounded down to this interval, so that the bus deduplicates a message that is resent within it.
 const RESENT_WITHIN_MS: i64 = 5_000;
 
-/// Each alert is a log record of what it is about, with its labels as attributes.
+/// Converts each alert to a log record of its subject, with the labels as attributes.
 pub(super) fn alerts(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<Vec<SignalBatch>, String> {
-    let message: Value = serde_json::from_str(&body_text(body)?).map_err(|error| format!("the body is no JSON: {error}"))?;
-    let message = message.as_object().ok_or("expected one message of Alertmanager or Grafana, which is a JSON object")?;
+    let message: Value = serde_json::from_str(&body_text(body)?).map_err(|error| format!("the body is not valid JSON: {error}"))?;
+    let message = message.as_object().ok_or("expected one message from Alertmanager or Grafana as a JSON object")?;
     let version = text(message, "version");
     if !["4", "1", ""].contains(&version.as_str()) {
-        return Err(format!("version `{}` is not understood: expected 4 (Alertmanager) or 1 (Grafana)", cleaned(&version, 16)));
+        return Err(format!("version `{}` is not supported: expected 4 (Alertmanager) or 1 (Grafana)", sanitize(&version, 16)));
     }
     let alerts: &[Value] = match message.get("alerts") {
         Some(Value::Array(alerts)) => alerts,
         Some(Value::Null) => &[],
-        Some(_) => return Err("`alerts` is no list".to_owned()),
-        None => return Err("there is no `alerts`: expected a message of Alertmanager's or Grafana's webhook".to_owned()),
+        Some(_) => return Err("`alerts` is not a list".to_owned()),
+        None => return Err("`alerts` is missing: expected a webhook message from Alertmanager or Grafana".to_owned()),
     };
     let mut batches = Batches::new(cluster);
     for (number, alert) in alerts.iter().enumerate() {
-        let alert = alert.as_object().ok_or_else(|| format!("alert {} of the message is no JSON object", number + 1))?;
+        let alert = alert.as_object().ok_or_else(|| format!("alert {} of the message is not a JSON object", number + 1))?;
         batches.push(SignalKind::Logs, Signal::Log(record(alert, message, cluster, received_at)));
     }
     Ok(batches.finish().0)
@@ -47,17 +47,17 @@ fn record(alert: &Map<String, Value>, message: &Map<String, Value>, cluster: &Cl
     let (labels, annotations) = (texts(alert, "labels"), texts(alert, "annotations"));
     let ends_at = time(alert, "endsAt");
     let status = [text(alert, "status"), text(message, "status")].into_iter().find(|status| !status.is_empty());
-    let is_over = match &status {
+    let is_resolved = match &status {
         Some(status) => status.eq_ignore_ascii_case(RESOLVED),
         None => ends_at.is_some_and(|end| end <= received_at),
     };
-    let name = labels.get("alertname").map(|name| cleaned(name, 255)).unwrap_or_default();
+    let name = labels.get("alertname").map(|name| sanitize(name, 255)).unwrap_or_default();
     let level = SEVERITIES.iter().find_map(|label| Level::of_word(labels.get(*label)?)).unwrap_or(Level::Error);
 
     let mut attributes = BTreeMap::new();
-    insert_text(&mut attributes, STATUS, if is_over { RESOLVED } else { "firing" });
+    insert_text(&mut attributes, STATUS, if is_resolved { RESOLVED } else { "firing" });
     insert_text(&mut attributes, FINGERPRINT, &fingerprint(alert, &labels));
-    for (name, at) in [(STARTS_AT, time(alert, "startsAt")), (ENDS_AT, ends_at.filter(|_| is_over))] {
+    for (name, at) in [(STARTS_AT, time(alert, "startsAt")), (ENDS_AT, ends_at.filter(|_| is_resolved))] {
         if let Some(at) = at {
             insert_text(&mut attributes, name, &at.0.to_string());
         }
@@ -70,22 +70,22 @@ fn record(alert: &Map<String, Value>, message: &Map<String, Value>, cluster: &Cl
             insert_text(&mut attributes, &format!("{ANNOTATION}{annotation}"), value);
         }
     }
-    // The first to be kept, should there be too many.
+    // These labels come first, so that they are kept if there are too many.
     let known = ["alertname", "severity"].into_iter().filter_map(|label| labels.get_key_value(label));
     for (label, value) in known.chain(&labels) {
         insert_text(&mut attributes, &format!("{LABEL}{label}"), value);
     }
-    let said = ["description", "message", "summary"].iter().find_map(|name| annotations.get(*name).filter(|text| !text.is_empty()));
+    let description = ["description", "message", "summary"].iter().find_map(|name| annotations.get(*name).filter(|text| !text.is_empty()));
     LogRecord {
         resource: resource(&name, &labels, cluster),
         at: Timestamp(received_at.0 - received_at.0.rem_euclid(RESENT_WITHIN_MS)),
-        severity: if is_over { Level::Info } else { level }.severity_number(),
-        body: cleaned(said.unwrap_or(&name), BODY_BYTES_MAX),
+        severity: if is_resolved { Level::Info } else { level }.severity_number(),
+        body: sanitize(description.unwrap_or(&name), BODY_BYTES_MAX),
         attributes,
     }
 }
 
-/// The service that an alert with these labels is about, as incidents name it.
+/// Returns the id that incidents use for the subject of an alert with these labels.
 #[must_use]
 pub fn service_of_alert(labels: &BTreeMap<String, String>, cluster: &ClusterName) -> ServiceId {
     resource(labels.get("alertname").map_or("", String::as_str), labels, cluster).service
@@ -93,16 +93,16 @@ pub fn service_of_alert(labels: &BTreeMap<String, String>, cluster: &ClusterName
 
 fn resource(name: &str, labels: &BTreeMap<String, String>, cluster: &ClusterName) -> Resource {
     let subject = alert_subject(name, labels);
-    let namespace = cleaned(&subject.namespace, 255).replace('/', "_");
-    let service = match cleaned(&subject.name, 255).as_str() {
+    let namespace = sanitize(&subject.namespace, 255).replace('/', "_");
+    let service = match sanitize(&subject.name, 255).as_str() {
         "" => ServiceId::new(cluster.clone(), &namespace, ""),
         name => ServiceId::of_workload(cluster.clone(), &namespace, &subject.kind, name),
     };
-    let cut = |text: String| cleaned(&text, 255);
+    let cut = |text: String| sanitize(&text, 255);
     Resource { service, pod: subject.pod.map(cut), node: subject.node.map(cut), ..Resource::default() }
 }
 
-/// Its own, or else what its labels make: alerts that are written by hand have none.
+/// Returns the alert's fingerprint. Hand-written alerts have none and get a digest of their labels.
 fn fingerprint(alert: &Map<String, Value>, labels: &BTreeMap<String, String>) -> String {
     let own = text(alert, "fingerprint");
     if !own.is_empty() {
@@ -112,23 +112,23 @@ fn fingerprint(alert: &Map<String, Value>, labels: &BTreeMap<String, String>) ->
     Digest::of(all.join("\u{1f}").as_bytes()).0
 }
 
-/// The rule's expression, which Prometheus writes into the link to its graph.
+/// Extracts the rule's expression from Prometheus' graph link.
 fn expression(generator_url: &str) -> Option<String> {
     let url = reqwest::Url::parse(generator_url).ok()?;
     url.query_pairs().find(|(name, value)| name == "g0.expr" && !value.is_empty()).map(|(_, value)| value.into_owned())
 }
 
-/// A time that was set: senders write the year 1 for none.
+/// Returns `None` for an unset time, which senders write as the year 1.
 fn time(map: &Map<String, Value>, name: &str) -> Option<Timestamp> {
     parse_timestamp(&text(map, name)).filter(|at| at.0 > 0)
 }
 
-/// A value as text; null and missing are empty.
+/// Returns a field as text, which is empty if the field is null or missing.
 fn text(map: &Map<String, Value>, name: &str) -> String {
     map.get(name).map(plain).unwrap_or_default()
 }
 
-/// The texts of a map; null and missing are no texts.
+/// Returns the non-empty values of a map field as text. A null or missing field gives an empty map.
 fn texts(map: &Map<String, Value>, name: &str) -> BTreeMap<String, String> {
     let values = map.get(name).and_then(Value::as_object);
     values.into_iter().flatten().map(|(name, value)| (name.clone(), plain(value))).filter(|(_, text)| !text.is_empty()).collect()

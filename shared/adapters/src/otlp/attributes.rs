@@ -1,17 +1,17 @@
-//! Attributes as bounded text.
+//! Converts attributes to text of limited size.
 
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use std::collections::BTreeMap;
 
-/// Attributes kept of one set; the rest is cut. With the lengths below, one signal stays far under a batch's bound.
+/// The maximum number of attributes per set; further ones are dropped. Together with the length limits, this keeps a signal far below the size limit of a batch.
 pub(super) const ATTRIBUTES_MAX: usize = 64;
 const KEY_BYTES_MAX: usize = 128;
 const VALUE_BYTES_MAX: usize = 1_024;
-/// Nested values deeper than this are cut.
+/// Values nested deeper than this are dropped.
 const DEPTH_MAX: usize = 8;
 
-/// Attributes by name, cut to their bounds.
+/// Converts attributes to a map and truncates them to the limits.
 pub(super) fn attributes(pairs: &[KeyValue]) -> BTreeMap<String, String> {
     let mut map = BTreeMap::new();
     for pair in pairs {
@@ -20,23 +20,23 @@ pub(super) fn attributes(pairs: &[KeyValue]) -> BTreeMap<String, String> {
     map
 }
 
-/// Adds one attribute within the bounds of a set.
+/// Adds an attribute, unless its key is invalid or the set is full.
 pub(super) fn insert(map: &mut BTreeMap<String, String>, key: &str, value: impl FnOnce() -> String) {
     if key.is_empty() || key.len() > KEY_BYTES_MAX || (map.len() >= ATTRIBUTES_MAX && !map.contains_key(key)) {
         return;
     }
-    map.insert(cleaned(key, KEY_BYTES_MAX), value());
+    map.insert(sanitize(key, KEY_BYTES_MAX), value());
 }
 
-/// Adds one attribute of plain text within the bounds of a set.
+/// Like [`insert`], for a text value.
 pub(super) fn insert_text(map: &mut BTreeMap<String, String>, key: &str, value: &str) {
-    insert(map, key, || cleaned(value, VALUE_BYTES_MAX));
+    insert(map, key, || sanitize(value, VALUE_BYTES_MAX));
 }
 
-/// Text cut to `bytes_max`, without control characters (each would take six bytes as JSON).
-pub(super) fn cleaned(text: &str, bytes_max: usize) -> String {
+/// Truncates the text to `bytes_max` and replaces control characters, each of which would take six bytes in JSON.
+pub(super) fn sanitize(text: &str, bytes_max: usize) -> String {
     let text = &text[..text.floor_char_boundary(bytes_max)];
-    // Nearly all text is like this, and then nothing has to be replaced.
+    // Fast path for the common case.
     if is_printable_ascii(text) {
         return text.to_owned();
     }
@@ -52,18 +52,18 @@ fn is_printable_ascii(text: &str) -> bool {
     true
 }
 
-/// A value as text: strings as they are, the rest as JSON would write it.
+/// Converts a value to text. Values other than strings are formatted as JSON.
 pub(super) fn text_of(value: Option<&AnyValue>, bytes_max: usize) -> String {
     let text = match value.and_then(|value| value.value.as_ref()) {
         None => String::new(),
-        Some(Value::StringValue(text)) => return cleaned(text, bytes_max),
+        Some(Value::StringValue(text)) => return sanitize(text, bytes_max),
         Some(value) => {
             let mut text = String::new();
             write_value(&mut text, value, bytes_max, 0);
             text
         }
     };
-    cleaned(&text, bytes_max)
+    sanitize(&text, bytes_max)
 }
 
 fn write_value(out: &mut String, value: &Value, bytes_max: usize, depth: usize) {
@@ -72,7 +72,7 @@ fn write_value(out: &mut String, value: &Value, bytes_max: usize, depth: usize) 
     }
     match value {
         Value::StringValue(text) if depth == 0 => out.push_str(text),
-        Value::StringValue(text) => out.push_str(&serde_json::Value::from(cleaned(text, bytes_max)).to_string()),
+        Value::StringValue(text) => out.push_str(&serde_json::Value::from(sanitize(text, bytes_max)).to_string()),
         Value::BoolValue(flag) => out.push_str(if *flag { "true" } else { "false" }),
         Value::IntValue(number) => out.push_str(&number.to_string()),
         Value::DoubleValue(number) => out.push_str(&number.to_string()),
@@ -94,7 +94,7 @@ fn write_value(out: &mut String, value: &Value, bytes_max: usize, depth: usize) 
                 if n > 0 {
                     out.push(',');
                 }
-                out.push_str(&serde_json::Value::from(cleaned(&pair.key, KEY_BYTES_MAX)).to_string());
+                out.push_str(&serde_json::Value::from(sanitize(&pair.key, KEY_BYTES_MAX)).to_string());
                 out.push(':');
                 match &pair.value {
                     Some(item) => write_item(out, item, bytes_max, depth),

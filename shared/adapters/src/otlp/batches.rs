@@ -1,13 +1,12 @@
-//! Signals gathered into batches of one namespace and kind, bounded in number and size; and what was turned away.
+//! Groups signals into batches of limited size by namespace and kind, and counts rejected signals.
 
 use super::size::json_bytes_max;
 use picket_core::ids::ClusterName;
 use picket_core::signal::{Signal, SignalBatch, SignalKind};
 use std::collections::BTreeMap;
 
-/// Most signals of one batch.
 pub const BATCH_SIGNALS_MAX: usize = 512;
-/// A batch's JSON stays below this: half of NATS's default payload.
+/// The size limit of a batch as JSON: half of the default payload limit of NATS.
 pub const BATCH_BYTES_MAX: usize = 512 * 1024;
 /// Room for a batch's own fields.
 const ENVELOPE_BYTES: usize = 4_096;
@@ -15,9 +14,8 @@ const ENVELOPE_BYTES: usize = 4_096;
 /// Signals of a request that were not accepted, by reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rejected {
-    /// How many.
     pub count: u64,
-    /// How many for which reason.
+    /// The number of signals per reason.
     pub reasons: BTreeMap<&'static str, u64>,
 }
 
@@ -27,7 +25,7 @@ impl Rejected {
         *self.reasons.entry(reason).or_insert(0) += 1;
     }
 
-    /// What `partial_success` says; empty when nothing was turned away.
+    /// Returns the message for `partial_success`, which is empty if nothing was rejected.
     #[must_use]
     pub fn message(&self) -> String {
         self.reasons.iter().map(|(reason, count)| format!("{count} {reason}")).collect::<Vec<_>>().join(", ")

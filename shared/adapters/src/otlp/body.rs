@@ -18,13 +18,13 @@ const ZSTD_WINDOW_BYTES_MAX: u64 = 32 << 20;
 
 /// The compression of a body.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Packing {
+pub(super) enum BodyEncoding {
     Plain,
     Gzip,
     Zstd,
 }
 
-impl Packing {
+impl BodyEncoding {
     /// Accepted encodings, as sent to clients.
     pub(super) const ACCEPTED: &str = "gzip,zstd,identity";
 
@@ -35,12 +35,12 @@ impl Packing {
             "" | "identity" | "none" => Ok(Self::Plain),
             "gzip" | "x-gzip" => Ok(Self::Gzip),
             "zstd" => Ok(Self::Zstd),
-            _ => Err(Refusal::new(Reason::UnsupportedEncoding, format!("`{value}` is not understood: send gzip, zstd or nothing"))),
+            _ => Err(Refusal::new(Reason::UnsupportedEncoding, format!("`{value}` is not supported: use gzip, zstd or no compression"))),
         }
     }
 
     /// Decompresses a body. Refuses bodies that have more than `bytes_max` bytes after decompression.
-    pub(super) fn unpack(self, packed: Bytes, bytes_max: usize) -> Result<Bytes, Refusal> {
+    pub(super) fn decompress(self, packed: Bytes, bytes_max: usize) -> Result<Bytes, Refusal> {
         let unpacked = match self {
             Self::Plain => return if packed.len() > bytes_max { Err(too_large(bytes_max)) } else { Ok(packed) },
             Self::Gzip => read_up_to(MultiGzDecoder::new(packed.as_ref()), bytes_max),
@@ -89,6 +89,6 @@ pub(super) async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, Ref
 pub(super) fn too_large(bytes_max: usize) -> Refusal {
     Refusal::new(
         Reason::TooLarge,
-        format!("a request may have {bytes_max} bytes, unpacked: send smaller batches, or raise gateway.body_max_bytes"),
+        format!("a request may have at most {bytes_max} bytes after decompression: send smaller batches, or raise gateway.body_max_bytes"),
     )
 }

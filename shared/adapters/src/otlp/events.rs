@@ -1,7 +1,6 @@
-//! Kubernetes events that the Collector sends as they are: the receiver k8sobjects puts the whole object into the body, the receiver
-//! k8s_events names its parts in attributes. Both become the latter.
+//! Normalizes Kubernetes events from the Collector. The k8sobjects receiver sends the whole object as the body, and the k8s_events receiver sends its fields as attributes. This module converts the first form to the second.
 
-use super::attributes::{cleaned, insert_text, text_of};
+use super::attributes::{sanitize, insert_text, text_of};
 use super::logs::BODY_BYTES_MAX;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
@@ -11,19 +10,18 @@ use std::collections::BTreeMap;
 /// `INFO` and `WARN` of OpenTelemetry, as the receiver k8s_events sets them.
 const SEVERITIES: [(&str, u8); 2] = [("Normal", 9), ("Warning", 13)];
 
-/// An event, taken out of a body.
 pub(super) struct KubernetesEvent {
-    /// What it says.
+    /// The event's message.
     pub(super) note: String,
     pub(super) severity: u8,
-    /// When it happened last, where that may be long ago.
+    /// The time of the last occurrence; `None` if it is unknown or the event has just occurred.
     pub(super) at: Option<Timestamp>,
 }
 
-/// Reads the object of an event and writes its parts into the attributes; `None` for any other body.
-pub(super) fn take(body: Option<&AnyValue>, attributes: &mut BTreeMap<String, String>) -> Option<KubernetesEvent> {
+/// Parses an event object and copies its fields to `attributes`. Returns `None` for any other body.
+pub(super) fn extract(body: Option<&AnyValue>, attributes: &mut BTreeMap<String, String>) -> Option<KubernetesEvent> {
     let body = fields(body)?;
-    // A watch wraps the object into its change, a list does not.
+    // A watch wraps the object in a change notification; a list does not.
     let object = field(body, &["object"]).and_then(|object| fields(Some(object))).unwrap_or(body);
     let about = fields(field(object, &["regarding", "involvedObject"]))?;
     let text = |of: &[KeyValue], names: &[&str]| text_of(field(of, names), BODY_BYTES_MAX);
@@ -42,12 +40,12 @@ pub(super) fn take(body: Option<&AnyValue>, attributes: &mut BTreeMap<String, St
     }
     let kind = text(object, &["type"]);
     let times = ["deprecatedLastTimestamp", "lastTimestamp", "eventTime"];
-    // What was just changed has just happened; what was added may be old, for a Collector that starts sends all that there are.
-    let is_news = text(body, &["type"]) == "MODIFIED";
+    // A modified event has just occurred. An added one may be old, because a Collector sends all existing events when it starts.
+    let is_modified = text(body, &["type"]) == "MODIFIED";
     Some(KubernetesEvent {
-        note: cleaned(&text(object, &["note", "message"]), BODY_BYTES_MAX),
+        note: sanitize(&text(object, &["note", "message"]), BODY_BYTES_MAX),
         severity: SEVERITIES.iter().find(|(name, _)| *name == kind).map_or(0, |(_, severity)| *severity),
-        at: times.iter().filter(|_| !is_news).find_map(|time| moment(&text(object, &[time]))),
+        at: times.iter().filter(|_| !is_modified).find_map(|time| parse_time(&text(object, &[time]))),
     })
 }
 
@@ -62,8 +60,8 @@ fn field<'a>(of: &'a [KeyValue], names: &[&str]) -> Option<&'a AnyValue> {
     names.iter().find_map(|name| of.iter().find(|pair| pair.key == *name)?.value.as_ref().filter(|value| value.value.is_some()))
 }
 
-/// A time as Kubernetes writes it: `2026-12-18T00:55:00Z`, with or without a fraction.
-fn moment(text: &str) -> Option<Timestamp> {
+/// Parses a Kubernetes timestamp such as `2026-12-18T00:55:00Z`, with optional fractional seconds.
+fn parse_time(text: &str) -> Option<Timestamp> {
     let (date, time) = text.strip_suffix('Z')?.split_once('T')?;
     let numbers = |text: &str, separator: char| -> Option<[i64; 3]> {
         let mut parts = text.split(separator).map(|part| part.parse::<i64>().ok().filter(|number| (0..=9_999).contains(number)));
@@ -77,7 +75,7 @@ fn moment(text: &str) -> Option<Timestamp> {
         return None;
     }
     let ms = format!("{fraction:0<3}").get(..3)?.parse::<i64>().ok()?;
-    // Days since 1970, by years that begin in March: the leap day is their last (H. Hinnant, "chrono-Compatible Low-Level Date Algorithms").
+    // Computes the days since 1970 with years that start in March, so that the leap day comes last (H. Hinnant, "chrono-Compatible Low-Level Date Algorithms").
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));
     let days = era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + (153 * month + 2) / 5 + day - 1 - 719_468;
@@ -89,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_kubernetes_writes_them() {
+    fn parses_kubernetes_timestamps() {
         for (text, ms) in [
             ("1970-01-01T00:00:00Z", Some(0)),
             ("2023-11-14T22:13:20Z", Some(1_700_000_000_000)),
@@ -100,7 +98,7 @@ mod tests {
             ("2026-12-18 00:55:00", None),
             ("2026-12-18T00:55:00.éZ", None),
         ] {
-            assert_eq!(moment(text), ms.map(Timestamp), "{text}");
+            assert_eq!(parse_time(text), ms.map(Timestamp), "{text}");
         }
     }
 }

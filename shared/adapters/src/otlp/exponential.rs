@@ -1,16 +1,15 @@
-//! Exponential histograms as explicit ones, in few buckets.
+//! Converts exponential histograms to histograms with a limited number of explicit buckets.
 
 use opentelemetry_proto::tonic::metrics::v1::ExponentialHistogramDataPoint;
 
-/// Buckets kept: at 64 a latency histogram over four decades keeps bounds 15 % apart.
+/// With 64 buckets, the bounds of a latency histogram over four orders of magnitude are 15 % apart.
 const BUCKETS_MAX: usize = 64;
 /// The scales that the protocol's senders use.
 const SCALES: std::ops::RangeInclusive<i32> = -10..=20;
 
-/// Explicit bounds and counts of the same observations, or the reason why it is no histogram.
+/// Returns explicit bounds and counts, or the reason why the histogram is invalid.
 ///
-/// Adjacent buckets are merged until few enough remain: two of one scale make exactly one of the scale below, so nothing
-/// is estimated. Observations below zero fall into the lowest bucket, whose upper bound is the zero threshold.
+/// Adjacent buckets are merged until few enough remain. This is exact, because two buckets of one scale form one bucket of the next lower scale. Negative observations go into the lowest bucket, whose upper bound is the zero threshold.
 pub(super) fn explicit(point: &ExponentialHistogramDataPoint) -> Result<(Vec<f64>, Vec<u64>), &'static str> {
     if !SCALES.contains(&point.scale) {
         return Err("inconsistent_histogram");
@@ -20,7 +19,7 @@ pub(super) fn explicit(point: &ExponentialHistogramDataPoint) -> Result<(Vec<f64
     let lowest = point.zero_count.checked_add(below).ok_or("inconsistent_histogram")?;
     let (mut scale, mut offset, mut counts) = (point.scale, 0_i32, Vec::new());
     if let Some(positive) = &point.positive {
-        // Leading and trailing empty buckets carry nothing.
+        // Skips leading and trailing empty buckets.
         let from = positive.bucket_counts.iter().position(|count| *count > 0).unwrap_or(positive.bucket_counts.len());
         let to = positive.bucket_counts.iter().rposition(|count| *count > 0).map_or(from, |last| last + 1);
         let skipped = i32::try_from(from).map_err(|_| "inconsistent_histogram")?;
@@ -97,12 +96,12 @@ mod tests {
     }
 
     #[test]
-    fn many_buckets_are_merged_without_moving_an_observation_over_a_bound() {
+    fn merging_buckets_is_exact() {
         let fine = point(5, -321, (1..=160).collect(), 7);
         let (bounds, counts) = explicit(&fine).unwrap();
         assert!(counts.len() <= BUCKETS_MAX + 3);
         assert_eq!(counts.iter().sum::<u64>(), fine.count);
-        // Each bound that remains parts the observations exactly as the fine histogram did.
+        // Each bound that remains splits the observations exactly as the fine histogram did.
         let base = 2_f64.powf(1.0 / 32.0);
         let mut cumulative = 0;
         for (bound, count) in bounds.iter().zip(&counts) {
@@ -115,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused() {
+    fn rejects_inconsistent_histograms() {
         let mut wrong = point(0, 0, vec![1], 0);
         wrong.count = 5;
         assert!(explicit(&wrong).is_err());

@@ -1,7 +1,7 @@
-//! Falco's events: JSON and text, by its own HTTP output, by Falcosidekick, or as lines of its file that a Collector reads.
+//! Parses Falco events in JSON or text. They arrive from Falco's HTTP output, from Falcosidekick, or from a Collector that reads Falco's log file.
 
 use super::alertmanager::plain;
-use super::attributes::{cleaned, insert_text, text_of};
+use super::attributes::{sanitize, insert_text, text_of};
 use super::batches::Batches;
 use super::falco_line::FalcoLine;
 use super::falco_subject::resource;
@@ -17,9 +17,9 @@ use picket_core::time::Timestamp;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// Bytes of an event in a log record; a longer one stays a log record.
+/// The maximum size of an event in a log record. A longer record is not converted.
 const EVENT_BYTES_MAX: usize = 64 << 10;
-/// What the `k8smeta` plugin calls fields that Falco has itself.
+/// Maps field names of the `k8smeta` plugin to Falco's own.
 const FIELDS_RENAMED: [(&str, &str); 4] = [
     ("k8smeta.ns.name", "k8s.ns.name"),
     ("k8smeta.pod.name", "k8s.pod.name"),
@@ -27,7 +27,7 @@ const FIELDS_RENAMED: [(&str, &str); 4] = [
     ("k8smeta.daemonset.name", "k8s.daemonset.name"),
 ];
 
-/// Events, one after another: forwarders put several into one body.
+/// Parses all events in a body. Forwarders send several at once.
 pub fn falco(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<Vec<SignalBatch>, String> {
     let body = body_text(body)?;
     let mut batches = Batches::new(cluster);
@@ -46,30 +46,30 @@ fn events(body: &str, cluster: &ClusterName, received_at: Timestamp) -> Result<V
         let lines = body.lines().map(str::trim).filter(|line| !line.is_empty());
         return lines
             .map(|line| {
-                let read = FalcoLine::read(line).ok_or("neither an event in JSON nor a line of Falco's, which is `TIME: PRIORITY TEXT`")?;
-                Ok(of_line(&read, cluster, received_at))
+                let read = FalcoLine::read(line).ok_or("expected a Falco event in JSON or in the form `TIME: PRIORITY TEXT`")?;
+                Ok(from_line(&read, cluster, received_at))
             })
             .collect();
     }
     serde_json::Deserializer::from_str(body)
         .into_iter::<Value>()
         .map(|event| match event {
-            Ok(Value::Object(event)) => of_json(&event, cluster, received_at),
-            Ok(_) => Err("expected an event of Falco, which is a JSON object".to_owned()),
-            Err(error) => Err(format!("the body is no JSON: {error}")),
+            Ok(Value::Object(event)) => from_json(&event, cluster, received_at),
+            Ok(_) => Err("expected a Falco event as a JSON object".to_owned()),
+            Err(error) => Err(format!("the body is not valid JSON: {error}")),
         })
         .collect()
 }
 
-fn of_json(event: &Map<String, Value>, cluster: &ClusterName, received_at: Timestamp) -> Result<SecurityEvent, String> {
+fn from_json(event: &Map<String, Value>, cluster: &ClusterName, received_at: Timestamp) -> Result<SecurityEvent, String> {
     let text = |name: &str| event.get(name).map(plain).unwrap_or_default();
     let rule = text("rule");
     if rule.is_empty() {
-        return Err("the event names no `rule`".to_owned());
+        return Err("the event has no `rule`".to_owned());
     }
     let at = match text("time").as_str() {
         "" => received_at,
-        time => parse_timestamp(time).ok_or_else(|| format!("`time` is `{}`, which is no time", cleaned(time, 64)))?,
+        time => parse_timestamp(time).ok_or_else(|| format!("`time` is `{}`, which is not a valid timestamp", sanitize(time, 64)))?,
     };
     let mut fields = BTreeMap::new();
     let tags = match event.get("tags") {
@@ -85,18 +85,18 @@ fn of_json(event: &Map<String, Value>, cluster: &ClusterName, received_at: Times
         insert_text(&mut fields, name, &plain(value));
     }
     let output = [text("output"), text("message")].into_iter().find(|text| !text.is_empty()).unwrap_or_default();
-    Ok(event_of(&rule, &text("priority"), &output, at, fields, &text("hostname"), cluster))
+    Ok(build_event(&rule, &text("priority"), &output, at, fields, &text("hostname"), cluster))
 }
 
-fn of_line(line: &FalcoLine<'_>, cluster: &ClusterName, received_at: Timestamp) -> SecurityEvent {
+fn from_line(line: &FalcoLine<'_>, cluster: &ClusterName, received_at: Timestamp) -> SecurityEvent {
     let mut fields = BTreeMap::new();
     for (name, value) in line.fields() {
         insert_text(&mut fields, name, value);
     }
-    event_of(line.rule(), line.priority, line.text, line.at.unwrap_or(received_at), fields, "", cluster)
+    build_event(line.rule(), line.priority, line.text, line.at.unwrap_or(received_at), fields, "", cluster)
 }
 
-fn event_of(
+fn build_event(
     rule: &str,
     priority: &str,
     output: &str,
@@ -115,22 +115,21 @@ fn event_of(
     SecurityEvent {
         resource: resource(&fields, hostname, cluster),
         at,
-        rule: cleaned(rule, 255),
-        priority: cleaned(priority, 32),
-        output: cleaned(output, BODY_BYTES_MAX),
+        rule: sanitize(rule, 255),
+        priority: sanitize(priority, 32),
+        output: sanitize(output, BODY_BYTES_MAX),
         fields,
     }
 }
 
-/// The event in a log record that a Collector read from Falco's file, whether it left the line as it is or took it apart. `None` for any other
-/// record.
+/// Extracts a Falco event from a log record, whether the Collector sent the raw line or parsed it. Returns `None` for any other record.
 pub(super) fn event_of_log(log: &OtlpLog, cluster: &ClusterName, at: Timestamp) -> Option<SecurityEvent> {
     let is_event = |names: &dyn Fn(&str) -> bool| names("rule") && names("priority") && (names("output") || names("output_fields"));
     let is_json = |line: &str| line.len() <= EVENT_BYTES_MAX && line.trim_start().starts_with('{');
     let json = match log.body.as_ref().and_then(|body| body.value.as_ref()) {
         Some(OtlpValue::StringValue(line)) if is_json(line) && is_event(&|name| line.contains(&format!("\"{name}\""))) => line.clone(),
         Some(OtlpValue::StringValue(line)) if FalcoLine::read(line).is_some_and(|line| line.has_nanoseconds) => {
-            return FalcoLine::read(line).map(|line| of_line(&line, cluster, at));
+            return FalcoLine::read(line).map(|line| from_line(&line, cluster, at));
         }
         Some(OtlpValue::KvlistValue(map)) if is_event(&|name| map.values.iter().any(|pair| pair.key == name)) => {
             text_of(log.body.as_ref(), EVENT_BYTES_MAX)
@@ -142,7 +141,7 @@ pub(super) fn event_of_log(log: &OtlpLog, cluster: &ClusterName, at: Timestamp) 
         _ => return None,
     };
     match serde_json::from_str(json.trim()).ok()? {
-        Value::Object(event) => of_json(&event, cluster, at).ok(),
+        Value::Object(event) => from_json(&event, cluster, at).ok(),
         _ => None,
     }
 }

@@ -1,11 +1,11 @@
-//! Falco's events as text: `TIME: PRIORITY TEXT`, where the text ends in what the rule says of the process, as `name=value`.
+//! Parses Falco's text format, `TIME: PRIORITY TEXT`. The text ends with details of the process as `name=value` pairs.
 
 use crate::calendar::parse_timestamp;
 use picket_core::time::Timestamp;
 
 const PRIORITIES: [&str; 9] = ["Emergency", "Alert", "Critical", "Error", "Warning", "Notice", "Informational", "Info", "Debug"];
 
-/// What rules call the fields, and what the fields are called.
+/// Maps the names in rule outputs to Falco's field names.
 const NAMES: [(&str, &str); 13] = [
     ("k8s.ns", "k8s.ns.name"),
     ("k8s_ns", "k8s.ns.name"),
@@ -22,12 +22,11 @@ const NAMES: [(&str, &str); 13] = [
     ("process", "proc.name"),
 ];
 
-/// One event, taken apart.
 #[derive(Debug)]
 pub(super) struct FalcoLine<'a> {
-    /// `None` when the line has the time of the day alone.
+    /// `None` if the line has no date.
     pub(super) at: Option<Timestamp>,
-    /// The clock has nine digits behind the second, as hardly any other program writes it.
+    /// Whether the time has nine fractional digits, which distinguishes Falco from most other programs.
     pub(super) has_nanoseconds: bool,
     pub(super) priority: &'a str,
     pub(super) text: &'a str,
@@ -41,18 +40,18 @@ impl<'a> FalcoLine<'a> {
         let is_time = clock.len() >= 8 && clock.starts_with(|c: char| c.is_ascii_digit()) && clock.as_bytes().get(2) == Some(&b':');
         let fraction = clock.split('.').nth(1).unwrap_or_default();
         let nanoseconds = fraction.bytes().take_while(u8::is_ascii_digit).count() == 9;
-        // `+0000`, as Falco writes the zone.
+        // Falco writes the zone as `+0000`.
         let at = parse_timestamp(time).or_else(|| parse_timestamp(time.strip_suffix("+0000")?));
         (is_time && PRIORITIES.contains(&priority)).then_some(Self { at, has_nanoseconds: nanoseconds, priority, text: text.trim() })
     }
 
-    /// What the rule says before it names particulars: text output does not name the rule.
+    /// Returns the text before the details. It replaces the rule name, which the text format omits.
     pub(super) fn rule(&self) -> &'a str {
         let end = [self.text.find(" ("), self.text.find(" | ")].into_iter().flatten().min().unwrap_or(self.text.len());
         self.text[..end].trim_end_matches('.')
     }
 
-    /// The particulars, under the names that Falco's JSON gives them.
+    /// Returns the details with the field names of Falco's JSON format.
     pub(super) fn fields(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let pairs = self.text.split([' ', '(', ')', ',']).filter_map(|word| word.split_once('='));
         pairs.filter(|(name, value)| !name.is_empty() && !value.is_empty()).map(|(name, value)| {

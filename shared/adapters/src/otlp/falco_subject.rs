@@ -1,6 +1,6 @@
-//! What an event of Falco is about, by its fields.
+//! Finds the subject of a Falco event from its fields.
 
-use super::attributes::cleaned;
+use super::attributes::sanitize;
 use super::resource::owner_of_pod;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 const WORKLOADS: [(&str, &str); 3] =
     [("k8s.deployment.name", "Deployment"), ("k8s.statefulset.name", "StatefulSet"), ("k8s.daemonset.name", "DaemonSet")];
-/// What the audit log of Kubernetes calls objects, in paths.
+/// Maps resource names in the Kubernetes audit log to kinds.
 const RESOURCES: [(&str, &str); 9] = [
     ("deployments", "Deployment"),
     ("statefulsets", "StatefulSet"),
@@ -20,64 +20,64 @@ const RESOURCES: [(&str, &str); 9] = [
     ("services", "Service"),
     ("namespaces", "Namespace"),
 ];
-/// Attributes by which the workload can be found when its pod has no name yet.
+/// Attributes that identify the workload if the pod name is not known yet.
 const IDENTITIES: [(&str, &str); 2] = [("container.id", "container.id"), ("container.name", "k8s.container.name")];
 
-struct Place<'a> {
+struct EventSubject<'a> {
     namespace: &'a str,
     kind: &'a str,
     name: &'a str,
     pod: Option<&'a str>,
 }
 
-/// The workload, by the fields that Falco filled; else the node that the event comes from.
+/// Returns the workload that the fields name, or else the node that sent the event.
 pub(super) fn resource(fields: &BTreeMap<String, String>, hostname: &str, cluster: &ClusterName) -> Resource {
     let field = |name: &str| fields.get(name).map(|text| text.trim()).filter(|text| !text.is_empty() && !["<NA>", "null"].contains(text));
     let node = Some(hostname.trim()).filter(|name| !name.is_empty());
-    let place = of_pod(&field).or_else(|| of_container(field("container.name")?)).or_else(|| of_audit(&field));
-    let place = place.or_else(|| Some(Place { namespace: "", kind: "Node", name: node?, pod: None }));
-    let cut = |text: &str| cleaned(text, 255);
-    let service = match &place {
+    let subject = from_pod(&field).or_else(|| from_container(field("container.name")?)).or_else(|| from_audit(&field));
+    let subject = subject.or_else(|| Some(EventSubject { namespace: "", kind: "Node", name: node?, pod: None }));
+    let cut = |text: &str| sanitize(text, 255);
+    let service = match &subject {
         Some(at) => ServiceId::of_workload(cluster.clone(), &cut(at.namespace).replace('/', "_"), at.kind, &cut(at.name)),
         None => ServiceId::new(cluster.clone(), &cut(field("k8s.ns.name").unwrap_or_default()).replace('/', "_"), ""),
     };
     let identities = IDENTITIES.iter().filter_map(|(from, to)| Some(((*to).to_owned(), cut(field(from)?))));
     Resource {
         service,
-        pod: place.and_then(|place| place.pod).map(cut),
+        pod: subject.and_then(|subject| subject.pod).map(cut),
         node: node.map(cut),
         attributes: identities.filter(|(_, value)| value != "host").collect(),
         ..Resource::default()
     }
 }
 
-fn of_pod<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<Place<'a>> {
+fn from_pod<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<EventSubject<'a>> {
     let (namespace, pod) = (field("k8s.ns.name").unwrap_or_default(), field("k8s.pod.name"));
     if let Some((name, kind)) = WORKLOADS.iter().find_map(|(from, kind)| Some((field(from)?, *kind))) {
-        return Some(Place { namespace, kind, name, pod });
+        return Some(EventSubject { namespace, kind, name, pod });
     }
     let (kind, name) = owner_of_pod(pod?);
-    Some(Place { namespace, kind, name, pod })
+    Some(EventSubject { namespace, kind, name, pod })
 }
 
 /// Docker's shim names a container `k8s_CONTAINER_POD_NAMESPACE_UID_ATTEMPT`.
-fn of_container(name: &str) -> Option<Place<'_>> {
+fn from_container(name: &str) -> Option<EventSubject<'_>> {
     let mut parts = name.strip_prefix("k8s_")?.split('_').skip(1);
     let (pod, namespace) = (parts.next()?, parts.next()?);
     let (kind, name) = owner_of_pod(pod);
-    Some(Place { namespace, kind, name, pod: Some(pod) })
+    Some(EventSubject { namespace, kind, name, pod: Some(pod) })
 }
 
-/// An event of Kubernetes' audit log names the object that was asked for.
-fn of_audit<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<Place<'a>> {
+/// Returns the target of the request in a Kubernetes audit event.
+fn from_audit<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<EventSubject<'a>> {
     let (resource, name) = (field("ka.target.resource")?, field("ka.target.name")?);
     let namespace = field("ka.target.namespace").unwrap_or_default();
     if resource == "pods" {
         let (kind, workload) = owner_of_pod(name);
-        return Some(Place { namespace, kind, name: workload, pod: Some(name) });
+        return Some(EventSubject { namespace, kind, name: workload, pod: Some(name) });
     }
     let kind = RESOURCES.iter().find(|(path, _)| *path == resource).map_or(resource, |(_, kind)| kind);
-    Some(Place { namespace, kind, name, pod: None })
+    Some(EventSubject { namespace, kind, name, pod: None })
 }
 
 #[cfg(test)]
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_workload_is_found_by_what_falco_filled() {
+    fn finds_workload_from_available_fields() {
         let shop = ("k8s.ns.name", "shop");
         for (fields, about) in [
             (vec![shop, ("k8s.pod.name", "cart-7d4b9c6f5-x2x9k")], "east/shop/cart"),

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// Maximum time for running requests to finish when the gateway stops.
-const DRAIN: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cluster and the kind of telemetry that a token is valid for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,16 +63,13 @@ impl GatewayConfig {
 /// The reason why the gateway cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
-    /// The gateway cannot listen on the address.
     #[error("the gateway cannot listen on {address}: {error}; is another gateway or collector running there?")]
     Listen {
-        /// The configured address.
         address: SocketAddr,
-        /// The error of the operating system.
         error: std::io::Error,
     },
     /// The TLS configuration is invalid.
-    #[error("the gateway cannot speak TLS: {0}")]
+    #[error("the gateway cannot set up TLS: {0}")]
     Tls(#[from] rustls::Error),
 }
 
@@ -111,7 +108,7 @@ impl GatewayHandle {
     pub async fn shutdown(mut self) {
         self.stop.send_replace(true);
         for mut server in self.servers.drain(..) {
-            if tokio::time::timeout(DRAIN, &mut server).await.is_err() {
+            if tokio::time::timeout(DRAIN_TIMEOUT, &mut server).await.is_err() {
                 server.abort();
             }
         }

@@ -1,7 +1,7 @@
 //! OTLP over gRPC.
 
 use super::accept::{Export, Intake, Refusal};
-use super::body::{Packing, read_body};
+use super::body::{BodyEncoding, read_body};
 use super::gateway::TokenGrant;
 use super::rejections::Reason;
 use axum::body::Body;
@@ -49,12 +49,12 @@ pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<Intake<I>>) -> 
 /// a message that is too large with a code after which exporters repeat the message indefinitely.
 async fn guard<I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I>>>, request: Request, next: Next) -> Response {
     let admitted = async {
-        let (grant, place) = intake.admit(request.headers())?;
-        let mut request = unpacked(request, intake.body_max_bytes).await?;
+        let (grant, slot) = intake.admit(request.headers())?;
+        let mut request = decompress_request(request, intake.body_max_bytes).await?;
         request.extensions_mut().insert(grant);
-        Ok::<_, Refusal>((request, place))
+        Ok::<_, Refusal>((request, slot))
     };
-    let (request, _place) = match admitted.await {
+    let (request, _slot) = match admitted.await {
         Ok(admitted) => admitted,
         Err(refusal) => {
             intake.count(&refusal);
@@ -74,21 +74,21 @@ async fn guard<I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I
 }
 
 /// Returns the request with its only message decompressed.
-async fn unpacked(request: Request, bytes_max: usize) -> Result<Request, Refusal> {
+async fn decompress_request(request: Request, bytes_max: usize) -> Result<Request, Refusal> {
     let (mut parts, body) = request.into_parts();
-    let packing = Packing::of(&parts.headers, &GRPC_ENCODING)?;
+    let body_encoding = BodyEncoding::of(&parts.headers, &GRPC_ENCODING)?;
     let mut frame = read_body(body, bytes_max.saturating_add(FRAME_HEAD_BYTES)).await?;
     let malformed = |why: &str| Refusal::new(Reason::Malformed, why);
-    let head = frame.first_chunk::<FRAME_HEAD_BYTES>().copied().ok_or_else(|| malformed("the request holds no message"))?;
+    let head = frame.first_chunk::<FRAME_HEAD_BYTES>().copied().ok_or_else(|| malformed("the request contains no message"))?;
     let [flag, length @ ..] = head;
     frame.advance(FRAME_HEAD_BYTES);
     if u32::from_be_bytes(length) as usize != frame.len() {
-        return Err(malformed("the message is not as long as it says"));
+        return Err(malformed("the message length does not match its header"));
     }
     let message = match flag {
-        0 => Packing::Plain.unpack(frame, bytes_max),
-        1 if packing != Packing::Plain => packing.unpack(frame, bytes_max),
-        _ => Err(malformed("the message is packed, and grpc-encoding does not say how")),
+        0 => BodyEncoding::Plain.decompress(frame, bytes_max),
+        1 if body_encoding != BodyEncoding::Plain => body_encoding.decompress(frame, bytes_max),
+        _ => Err(malformed("the message is compressed, but grpc-encoding names no compression")),
     }?;
     let length = u32::try_from(message.len()).map_err(|_| malformed("the message is too long for gRPC"))?;
     let mut plain = BytesMut::with_capacity(FRAME_HEAD_BYTES + message.len());
@@ -161,7 +161,7 @@ fn status_of(refusal: &Refusal) -> Status {
     };
     let mut metadata = MetadataMap::new();
     if refusal.reason == Reason::UnsupportedEncoding {
-        metadata.insert("grpc-accept-encoding", MetadataValue::from_static(Packing::ACCEPTED));
+        metadata.insert("grpc-accept-encoding", MetadataValue::from_static(BodyEncoding::ACCEPTED));
     }
     let Some(retry_after_ms) = refusal.retry_after_ms else { return Status::with_metadata(code, &refusal.message, metadata) };
     let details = retry_details(code, &refusal.message, retry_after_ms);

@@ -2,7 +2,7 @@
 
 use super::accept::{Export, Intake, Refusal};
 use super::alertmanager::alerts;
-use super::body::{Packing, read_body};
+use super::body::{BodyEncoding, read_body};
 use super::falco::falco;
 use super::gateway::TokenGrant;
 use super::grpc::RpcStatus;
@@ -80,7 +80,7 @@ impl Encoding {
 async fn export<R: Export, I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I>>>, request: Request) -> Response {
     let encoding = Encoding::of(request.headers());
     let exported = async {
-        let (grant, _place) = intake.admit(request.headers())?;
+        let (grant, _slot) = intake.admit(request.headers())?;
         let encoding = encoding.ok_or_else(|| Refusal::new(Reason::UnsupportedType, format!("send {PROTOBUF} or {JSON}")))?;
         let body = body(request, intake.body_max_bytes).await?;
         let decoded: R = encoding.decode(&body).map_err(|why| Refusal::new(Reason::Malformed, why))?;
@@ -105,7 +105,7 @@ type Reader = fn(&[u8], &ClusterName, Timestamp) -> Result<Vec<SignalBatch>, Str
 /// Accepts any content type, because Falco sends JSON with the type `text/plain` or without a type.
 async fn webhook<I: TelemetryIngestor + 'static>(intake: &Intake<I>, request: Request, read: Reader) -> Response {
     let taken = async {
-        let (grant, _place): (TokenGrant, _) = intake.admit(request.headers())?;
+        let (grant, _slot): (TokenGrant, _) = intake.admit(request.headers())?;
         let body = body(request, intake.body_max_bytes).await?;
         let batches = read(&body, &grant.cluster, intake.now()).map_err(|why| Refusal::new(Reason::Malformed, why))?;
         intake.publish(&grant, batches).await
@@ -125,8 +125,8 @@ async fn webhook<I: TelemetryIngestor + 'static>(intake: &Intake<I>, request: Re
 
 /// Reads and decompresses the body, up to `bytes_max` bytes.
 async fn body(request: Request, bytes_max: usize) -> Result<Bytes, Refusal> {
-    let packing = Packing::of(request.headers(), &CONTENT_ENCODING)?;
-    packing.unpack(read_body(request.into_body(), bytes_max).await?, bytes_max)
+    let body_encoding = BodyEncoding::of(request.headers(), &CONTENT_ENCODING)?;
+    body_encoding.decompress(read_body(request.into_body(), bytes_max).await?, bytes_max)
 }
 
 /// Returns the status codes for a refusal, in HTTP and in gRPC.

@@ -1,4 +1,4 @@
-//! From the gateway to the bus, within a bound.
+//! Publishes the gateway's batches on the bus through a bounded buffer.
 
 use picket_core::action::Digest;
 use picket_core::ports::{Bus, PortError, PortResult, TelemetryIngestor};
@@ -9,27 +9,27 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-/// How long a request waits for a bus that is away before its sender is told to come again.
-const PATIENCE: Duration = Duration::from_secs(8);
+/// How long a request waits for an unavailable bus before the gateway asks the sender to retry.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(8);
 /// Longest pause between attempts.
 const PAUSE_MAX_MS: u64 = 1_000;
-/// When a sender should come again.
+/// The retry delay for senders while the buffer is full.
 const RETRY_AFTER_MS: u64 = 1_000;
 
-/// Publishes batches; says `Ok` only when the bus has them. Clones share the bound.
+/// Publishes batches, and returns `Ok` only after the bus has stored them. Clones share the buffer limit.
 ///
-/// A batch's key is the digest of its content: a sender that comes again after an unknown outcome publishes nothing twice.
+/// The deduplication key is the digest of the batch, so a retry after an unknown outcome creates no duplicates.
 #[derive(Debug)]
 pub struct BusIngestor<B> {
     bus: Arc<B>,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
     batches_max: u32,
-    patience: Duration,
+    publish_timeout: Duration,
 }
 
 impl<B> Clone for BusIngestor<B> {
     fn clone(&self) -> Self {
-        Self { bus: Arc::clone(&self.bus), room: Arc::clone(&self.room), batches_max: self.batches_max, patience: self.patience }
+        Self { bus: Arc::clone(&self.bus), capacity: Arc::clone(&self.capacity), batches_max: self.batches_max, publish_timeout: self.publish_timeout }
     }
 }
 
@@ -38,13 +38,13 @@ impl<B: Bus> BusIngestor<B> {
     #[must_use]
     pub fn new(bus: Arc<B>, batches_max: u32) -> Self {
         let batches_max = batches_max.max(1);
-        Self { bus, room: Arc::new(Semaphore::new(batches_max as usize)), batches_max, patience: PATIENCE }
+        Self { bus, capacity: Arc::new(Semaphore::new(batches_max as usize)), batches_max, publish_timeout: PUBLISH_TIMEOUT }
     }
 
-    /// Waits this long for a bus that is away.
+    /// Sets how long a request waits for an unavailable bus.
     #[must_use]
-    pub fn with_patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    pub fn with_publish_timeout(mut self, publish_timeout: Duration) -> Self {
+        self.publish_timeout = publish_timeout;
         self
     }
 
@@ -73,12 +73,12 @@ impl<B: Bus> BusIngestor<B> {
 
 impl<B: Bus> TelemetryIngestor for BusIngestor<B> {
     async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
-        // A request with more batches than there is room for could never come in: it takes all the room there is.
+        // A request that exceeds the buffer reserves all of it, because it could otherwise never be accepted.
         let wanted = u32::try_from(batches.len()).unwrap_or(u32::MAX).min(self.batches_max);
         let full = || PortError::Full { what: "the gateway's buffer".to_owned(), retry_after_ms: RETRY_AFTER_MS };
-        let _room = self.room.try_acquire_many(wanted).map_err(|_| full())?;
-        let deadline = Instant::now() + self.patience;
-        // One after another: the order of points within a series is kept.
+        let _reserved = self.capacity.try_acquire_many(wanted).map_err(|_| full())?;
+        let deadline = Instant::now() + self.publish_timeout;
+        // Publishes sequentially to preserve the order of points within a series.
         for batch in &batches {
             self.publish(batch, deadline).await?;
         }

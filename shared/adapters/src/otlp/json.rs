@@ -1,4 +1,4 @@
-//! OTLP/JSON as senders write it: empty fields are left out, and newer fields come before we know them.
+//! Parses OTLP/JSON, in which senders may omit empty fields and add unknown ones.
 
 use super::accept::Export;
 use super::batches::Rejected;
@@ -13,13 +13,12 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;
 
-/// A body as text, in each encoding that editors and shells save it in.
+/// Decodes a body in any text encoding that editors and shells commonly use.
 pub(super) fn body_text(body: &[u8]) -> Result<Cow<'_, str>, String> {
     text::decode(body).map_err(|error| format!("the body {error}"))
 }
 
-/// Reads a message. The types that we read into insist on some fields that the protocol lets senders leave out; only a message that lacks
-/// one takes the longer way.
+/// Parses a message. The generated types require some fields that the protocol lets senders omit, so a slower second attempt fills them in.
 pub(super) fn decode<M: DeserializeOwned>(body: &[u8]) -> Result<M, String> {
     serde_json::from_slice(body).or_else(|_| {
         let mut value: Value = serde_json::from_slice(body).map_err(|error| error.to_string())?;
@@ -28,7 +27,7 @@ pub(super) fn decode<M: DeserializeOwned>(body: &[u8]) -> Result<M, String> {
     })
 }
 
-/// Writes out what was left out because it is empty.
+/// Adds the empty fields that the sender omitted.
 fn complete(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(complete),
@@ -54,10 +53,10 @@ fn fill(value: Option<&mut Value>, fields: &[(&str, Value)]) {
     }
 }
 
-/// The signals of one OTLP/JSON request of any kind, as the gateway would put them on the bus.
+/// Converts an OTLP/JSON request of any kind to the batches that the gateway would publish.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns a message if the request is invalid.
 pub fn normalise_json(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<(Vec<SignalBatch>, Rejected), String> {
     let fields: Map<String, Value> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let read = if fields.contains_key("resourceMetrics") {
@@ -88,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_is_left_out_is_empty() {
+    fn omitted_fields_default_to_empty() {
         let span = r#""traceId":"5b8aa5a2d2c872e8321cf37308d69df2","spanId":"051581bf3cb55c13","name":"list","kind":2"#;
         for (value, text) in [(r#""arrayValue":{}"#, "[]"), (r#""kvlistValue":{}"#, "{}")] {
             let attributes = format!(r#"[{{"key":"products","value":{{{value}}}}}]"#);
@@ -103,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_says_why() {
+    fn explains_invalid_request() {
         let why = |body: &str| normalise_json(body.as_bytes(), &"east".into(), Timestamp(0)).unwrap_err();
         assert!(why("{").contains("EOF") && why("{}").starts_with("no resourceMetrics"));
     }

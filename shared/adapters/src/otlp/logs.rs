@@ -1,6 +1,6 @@
-//! Log records as signals.
+//! Converts log records to signals.
 
-use super::attributes::{attributes, cleaned, insert_text, text_of};
+use super::attributes::{attributes, sanitize, insert_text, text_of};
 use super::batches::{Batches, Rejected};
 use super::falco::event_of_log;
 use super::points::timestamp;
@@ -12,10 +12,10 @@ use picket_core::ids::ClusterName;
 use picket_core::signal::{LogRecord, Resource, Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
 
-/// Bytes kept of a body.
+/// Longer bodies are truncated.
 pub(super) const BODY_BYTES_MAX: usize = 4_096;
 
-/// Log records, Kubernetes events among them.
+/// Converts log records, including Kubernetes events.
 #[must_use]
 pub fn normalise_logs(request: &ExportLogsServiceRequest, cluster: &ClusterName, received_at: Timestamp) -> (Vec<SignalBatch>, Rejected) {
     let mut batches = Batches::new(cluster);
@@ -44,12 +44,12 @@ fn normalise(sent: &OtlpLog, resource: &Resource, received_at: Timestamp) -> Res
         }
     }
     if !sent.event_name.is_empty() {
-        insert_text(&mut attributes, "event.name", &cleaned(&sent.event_name, 255));
+        insert_text(&mut attributes, "event.name", &sanitize(&sent.event_name, 255));
     }
     let observed = timestamp(sent.observed_time_unix_nano, received_at);
     let at = timestamp(sent.time_unix_nano, observed);
     let resource = resource.clone();
-    let Some(event) = events::take(sent.body.as_ref(), &mut attributes) else {
+    let Some(event) = events::extract(sent.body.as_ref(), &mut attributes) else {
         return Ok(LogRecord { resource, at, severity, body: text_of(sent.body.as_ref(), BODY_BYTES_MAX), attributes });
     };
     let severity = if severity == 0 { event.severity } else { severity };

@@ -1,6 +1,6 @@
-//! Metrics as signals.
+//! Converts metrics to signals.
 
-use super::attributes::{attributes, cleaned, insert_text};
+use super::attributes::{attributes, sanitize, insert_text};
 use super::batches::{Batches, Rejected};
 use super::names;
 use super::points::{exponential, histogram, number, sum, temporality, timestamp};
@@ -16,11 +16,10 @@ use std::collections::BTreeMap;
 
 const NAME_BYTES_MAX: usize = 255;
 const UNIT_BYTES_MAX: usize = 63;
-/// Kinds of workloads that are written with their kind.
+/// Workload kinds whose service id includes the kind.
 const WORKLOADS: [&str; 5] = ["StatefulSet", "DaemonSet", "CronJob", "Job", "Pod"];
 
-/// Every kind of metric as points: exponential histograms with explicit bounds, summaries as one gauge per quantile, counts of
-/// flows as flows. Resets stay as they are sent: detection sees them in `start` and value.
+/// Converts all kinds of metrics. Exponential histograms get explicit bounds, summaries become one gauge per quantile, and flow counters become flow signals. Counter resets pass through unchanged, because detection recognizes them from `start` and the value.
 #[must_use]
 pub fn normalise_metrics(
     request: &ExportMetricsServiceRequest,
@@ -30,7 +29,7 @@ pub fn normalise_metrics(
     let mut batches = Batches::new(cluster);
     for sent in &request.resource_metrics {
         let mut resource = resource(sent.resource.as_ref(), cluster);
-        take_reasons(sent, &mut resource);
+        copy_status_reasons(sent, &mut resource);
         for metric in sent.scope_metrics.iter().flat_map(|scope| &scope.metrics) {
             Normaliser { resource: &resource, metric, received_at, batches: &mut batches }.metric();
         }
@@ -38,8 +37,8 @@ pub fn normalise_metrics(
     batches.finish()
 }
 
-/// The conventions tell a container's state by one point per reason; collectors put it in a resource attribute. So do we.
-fn take_reasons(sent: &ResourceMetrics, resource: &mut Resource) {
+/// Copies a container's status reasons to resource attributes, as collectors do. The semantic conventions send one point per reason instead.
+fn copy_status_reasons(sent: &ResourceMetrics, resource: &mut Resource) {
     for metric in sent.scope_metrics.iter().flat_map(|scope| &scope.metrics).filter(|metric| metric.name == names::STATUS_REASON) {
         for point in number_points(metric).iter().filter(|point| number(point).is_ok_and(|value| value > 0.0)) {
             if let Some(reason) = attributes(&point.attributes).get(names::STATUS_REASON) {
@@ -57,7 +56,7 @@ fn number_points(metric: &Metric) -> &[NumberDataPoint] {
     }
 }
 
-/// "No recorded value" marks the end of a series: nothing to take, nothing to reject.
+/// The flag "no recorded value" marks the end of a series. Such points are skipped and do not count as rejected.
 fn is_marker(flags: u32) -> bool {
     flags & (DataPointFlags::NoRecordedValueMask as u32) != 0
 }
@@ -121,8 +120,8 @@ impl Normaliser<'_> {
         names::rename(&mut attributes);
         let point = MetricPoint {
             resource: self.resource.clone(),
-            name: cleaned(name, NAME_BYTES_MAX),
-            unit: cleaned(&self.metric.unit, UNIT_BYTES_MAX),
+            name: sanitize(name, NAME_BYTES_MAX),
+            unit: sanitize(&self.metric.unit, UNIT_BYTES_MAX),
             attributes,
             at: timestamp(nanos, self.received_at),
             value,
@@ -130,7 +129,7 @@ impl Normaliser<'_> {
         self.batches.push(SignalKind::Metrics, Signal::Metric(point));
     }
 
-    /// A container that waits for a reason is not ready; other reasons keep their own name, and all are on the resource.
+    /// Converts a waiting reason to a readiness of 0. Other reasons keep their metric name. The resource carries all reasons.
     fn reasons(&mut self) {
         for point in number_points(self.metric).iter().filter(|point| !is_marker(point.flags)) {
             let value = match number(point) {
@@ -149,7 +148,7 @@ impl Normaliser<'_> {
         }
     }
 
-    /// One point per phase, 1 for the one in force, becomes the collector's one number.
+    /// Converts one point per phase, with the value 1 for the current phase, to the collector's single phase number.
     fn phases(&mut self) {
         for point in number_points(self.metric).iter().filter(|point| !is_marker(point.flags)) {
             let mut attributes = attributes(&point.attributes);
@@ -165,7 +164,7 @@ impl Normaliser<'_> {
         }
     }
 
-    /// Running totals stay totals: what was added is for those to say who know the point before.
+    /// Cumulative totals pass through unchanged, because computing the increase requires the previous point.
     fn flow(&mut self, point: &NumberDataPoint, sent_temporality: i32) {
         if is_marker(point.flags) {
             return;
@@ -192,7 +191,7 @@ impl Normaliser<'_> {
 
     fn summary(&mut self, point: &SummaryDataPoint) {
         for quantile in &point.quantile_values {
-            // Summaries of no observation read NaN: nothing was measured.
+            // A summary without observations reports NaN.
             if !quantile.value.is_finite() || !quantile.quantile.is_finite() {
                 self.batches.rejected.add("not_finite");
                 continue;
@@ -204,7 +203,7 @@ impl Normaliser<'_> {
     }
 }
 
-/// The workload of one side of a flow: namespace, kind and name. What is no workload, as a Service, keeps its bare name.
+/// Returns the workload on one side of a flow. Other objects, such as a Service, get an id without the kind.
 fn owner(cluster: &ClusterName, [namespace, kind, name]: &[String; 3]) -> ServiceId {
     let bare = service(cluster, namespace, name);
     if WORKLOADS.contains(&kind.as_str()) { ServiceId::of_workload(cluster.clone(), &bare.namespace, kind, name) } else { bare }

@@ -1,4 +1,4 @@
-//! The gateway: OTLP over gRPC and HTTP, remote write, alerts and security events in, normalised signals out to an ingestor.
+//! The gateway receives OTLP over gRPC and HTTP, remote write, alerts and security events, and passes normalised signals to an ingestor.
 //!
 //! Architecture invariant: the cluster comes from the sender's token; nothing in a payload can name it.
 

@@ -1,4 +1,4 @@
-//! One spelling per name: the semantic conventions' is mapped to the collector's.
+//! Maps names from the semantic conventions to those that the collector uses.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +17,14 @@ const METRICS: [(&str, &str); 9] = [
 
 const ATTRIBUTES: [(&str, &str); 1] = [("service.peer.name", "peer.service")];
 
-/// Metrics of network flows, by the senders' prefixes.
+/// The metric for network flows, with each sender's prefix.
 const FLOWS: [&str; 3] = ["obi.network.flow.bytes", "otel_ebpf.network.flow.bytes", "beyla.network.flow.bytes"];
 
-/// The metric of which the conventions make one point per reason.
+/// In the semantic conventions, this metric has one point per reason.
 pub(super) const STATUS_REASON: &str = "k8s.container.status.reason";
-/// The resource attribute that collectors put the last reason of an ended container in.
+/// The resource attribute in which collectors report why a container last terminated.
 pub(super) const LAST_TERMINATED_REASON: &str = "k8s.container.status.last_terminated_reason";
-/// The resource attribute for the reason of a waiting one.
+/// The resource attribute that reports why a container is waiting.
 pub(super) const WAITING_REASON: &str = "k8s.container.status.waiting_reason";
 
 const TERMINATED: [&str; 7] = ["OOMKilled", "Error", "Completed", "ContainerCannotRun", "DeadlineExceeded", "Evicted", "StartError"];
@@ -39,7 +39,7 @@ pub(super) fn is_flow(name: &str) -> bool {
     FLOWS.contains(&name)
 }
 
-/// Renames attributes to the collector's spelling; one that is there already stays.
+/// Renames attributes to the collector's names, without overwriting existing ones.
 pub(super) fn rename(attributes: &mut BTreeMap<String, String>) {
     for (convention, collector) in ATTRIBUTES {
         if let Some(value) = attributes.remove(convention) {
@@ -48,7 +48,7 @@ pub(super) fn rename(attributes: &mut BTreeMap<String, String>) {
     }
 }
 
-/// The resource attribute that tells a container's reason.
+/// Returns the resource attribute for a container's status reason.
 pub(super) fn reason_attribute(reason: &str) -> &'static str {
     if TERMINATED.contains(&reason) { LAST_TERMINATED_REASON } else { WAITING_REASON }
 }

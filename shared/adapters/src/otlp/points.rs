@@ -1,4 +1,4 @@
-//! The value of one data point.
+//! Validates and converts the values of data points.
 
 use super::exponential::{explicit, total};
 use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value;
@@ -6,11 +6,11 @@ use opentelemetry_proto::tonic::metrics::v1::{AggregationTemporality, Exponentia
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
 
-/// Most explicit buckets of a histogram.
+/// The maximum number of explicit buckets in a histogram.
 const BUCKETS_MAX: usize = 256;
 const NANOS_PER_MS: u64 = 1_000_000;
 
-/// A point in time from nanoseconds; `otherwise` when none was sent.
+/// Converts nanoseconds to a timestamp. Returns `otherwise` if the time is unset.
 pub(super) fn timestamp(nanos: u64, otherwise: Timestamp) -> Timestamp {
     if nanos == 0 { otherwise } else { Timestamp((nanos / NANOS_PER_MS) as i64) }
 }
@@ -32,7 +32,7 @@ pub(super) fn temporality(sent: i32) -> Result<Temporality, &'static str> {
     }
 }
 
-/// The running total of something that rises and falls is simply its value now: a gauge.
+/// Converts a sum. A cumulative sum that is not monotonic represents a current value, so it becomes a gauge.
 pub(super) fn sum(
     point: &NumberDataPoint,
     sent_temporality: i32,
@@ -59,7 +59,7 @@ pub(super) fn histogram(point: &HistogramDataPoint, sent_temporality: i32, recei
     if bounds.iter().any(|bound| !bound.is_finite()) {
         return Err("not_finite");
     }
-    // A histogram may come without buckets: then all it says is sum and count.
+    // A histogram without buckets has only a sum and a count.
     let counts = if point.bucket_counts.is_empty() && bounds.is_empty() { vec![point.count] } else { point.bucket_counts.clone() };
     let ascending = bounds.windows(2).all(|pair| pair[0] < pair[1]);
     if !ascending || counts.len() != bounds.len() + 1 || total(&counts) != Some(point.count) {

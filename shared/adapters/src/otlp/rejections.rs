@@ -1,30 +1,30 @@
-//! What the gateway turned away, counted by reason.
+//! Counts the gateway's rejections by reason.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Why a request (or, for `Invalid`, one signal of it) was turned away.
+/// The reason for rejecting a request or, in the case of `Invalid`, a single signal.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Reason {
     /// No token, or an unknown one.
     Unauthenticated,
-    /// It does not decode.
+    /// The body cannot be decoded.
     Malformed,
-    /// Its body, packed or unpacked, is over the limit.
+    /// The body exceeds the limit, before or after decompression.
     TooLarge,
-    /// A content type that OTLP does not know.
+    /// The content type is not supported.
     UnsupportedType,
     /// A content encoding other than gzip and zstd.
     UnsupportedEncoding,
-    /// Too many requests or batches in hand.
+    /// Too many requests or batches are in flight.
     Full,
-    /// The bus is away.
+    /// The bus is unavailable.
     Unavailable,
-    /// It did not arrive in time.
+    /// The request timed out.
     TooSlow,
-    /// The bus refused it for good.
+    /// The bus returned a permanent error.
     Refused,
-    /// One signal that is no measurement.
+    /// A single signal is invalid.
     Invalid,
 }
 
@@ -60,7 +60,7 @@ impl Reason {
     }
 }
 
-/// The counters of one gateway; `picket_gateway_rejected_total{reason}` counts the same for all.
+/// The counters of one gateway. `picket_gateway_rejected_total{reason}` has the totals of all gateways.
 #[derive(Debug, Default)]
 pub struct Rejections {
     counts: [AtomicU64; Reason::ALL.len()],
@@ -80,19 +80,19 @@ impl Rejections {
         metrics::counter!("picket_gateway_batches_total").increment(batches);
     }
 
-    /// How often `reason` was the reason.
+    /// Returns the number of rejections for `reason`.
     #[must_use]
     pub fn of(&self, reason: Reason) -> u64 {
         self.counts[reason as usize].load(Ordering::Relaxed)
     }
 
-    /// Batches that are on the bus.
+    /// Returns the number of published batches.
     #[must_use]
     pub fn accepted_batches(&self) -> u64 {
         self.accepted_batches.load(Ordering::Relaxed)
     }
 
-    /// All that are not zero, by label.
+    /// Returns the non-zero counters by label.
     #[must_use]
     pub fn snapshot(&self) -> BTreeMap<&'static str, u64> {
         Reason::ALL.into_iter().map(|reason| (reason.as_str(), self.of(reason))).filter(|(_, count)| *count > 0).collect()

@@ -1,4 +1,4 @@
-//! Who sent it: the resource, with the service's identity taken out of its attributes.
+//! Derives the sending service from the attributes of an OTLP resource.
 
 use super::attributes::attributes;
 use opentelemetry_proto::tonic::resource::v1::Resource as OtlpResource;
@@ -6,37 +6,36 @@ use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
 use std::collections::BTreeMap;
 
-/// Names of workloads, best first, for senders that name no service.
+/// Attributes that name the workload if `service.name` is missing, in order of preference.
 const WORKLOADS: [&str; 5] = ["k8s.deployment.name", "k8s.statefulset.name", "k8s.daemonset.name", "k8s.cronjob.name", "k8s.job.name"];
 
-/// The resource of a payload, in the cluster of the sender's token.
+/// Converts a resource. `cluster` comes from the sender's token.
 pub(super) fn resource(sent: Option<&OtlpResource>, cluster: &ClusterName) -> Resource {
     from_attributes(sent.map(|resource| attributes(&resource.attributes)).unwrap_or_default(), cluster)
 }
 
-/// Takes what has a field of its own out of the attributes.
+/// Moves attributes that have a dedicated field into that field.
 pub(super) fn from_attributes(mut attributes: BTreeMap<String, String>, cluster: &ClusterName) -> Resource {
     let mut take = |name: &str| attributes.remove(name).filter(|text| !text.is_empty());
     let service_namespace = take("service.namespace");
     let namespace = take("k8s.namespace.name").or(service_namespace).unwrap_or_default();
-    // SDKs that were not told a name send `unknown_service:python`: that is no name.
+    // SDKs without a configured name send a placeholder such as `unknown_service:python`.
     let named = take("service.name").filter(|name| !name.starts_with("unknown_service"));
     let pod = take("k8s.pod.name");
     let node = take("k8s.node.name");
     let version = take("service.version");
     let name = named.or_else(|| WORKLOADS.iter().find_map(|workload| attributes.get(*workload).cloned())).unwrap_or_default();
-    // Who may name a cluster is the token alone.
+    // Only the token determines the cluster.
     attributes.remove("k8s.cluster.name");
     Resource { service: service(cluster, &namespace, &name), pod, node, version, attributes: attributes.into() }
 }
 
-/// A slash parts the names of an identity when it is written, so none may have one.
+/// Replaces slashes in the namespace, because they separate the parts of a formatted id.
 pub(super) fn service(cluster: &ClusterName, namespace: &str, name: &str) -> ServiceId {
     ServiceId { cluster: cluster.clone(), namespace: namespace.replace('/', "_"), name: name.to_owned() }
 }
 
-/// The kind and name of the workload that made a pod, by how Deployments, StatefulSets, DaemonSets and CronJobs name theirs. A pod that is
-/// named like none of these stands for itself, under its bare name.
+/// Infers the kind and name of a pod's workload from the naming patterns of Deployments, StatefulSets, DaemonSets and CronJobs. If no pattern matches, the pod's name is used as the workload name.
 pub(super) fn owner_of_pod(pod: &str) -> (&'static str, &str) {
     // The alphabet of Kubernetes' generated suffixes has no vowels.
     let generated = |text: &str| text.bytes().all(|b| b.is_ascii_digit() || (b.is_ascii_lowercase() && !b"aeiou".contains(&b)));
@@ -48,7 +47,7 @@ pub(super) fn owner_of_pod(pod: &str) -> (&'static str, &str) {
         return ("Deployment", pod);
     }
     match rest.rsplit_once('-') {
-        // The minute of a schedule.
+        // A CronJob adds the scheduled minute.
         Some((schedule, minute)) if minute.len() == 8 && minute.starts_with(['2', '3']) && minute.bytes().all(|b| b.is_ascii_digit()) => {
             ("CronJob", schedule)
         }
@@ -66,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn identity_is_taken_out_of_the_attributes() {
+    fn extracts_service_id_from_attributes() {
         let got = of(&[
             ("service.name", "cart"),
             ("k8s.namespace.name", "shop"),
@@ -81,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_without_a_name_is_its_workload_or_nobody() {
+    fn unnamed_sender_falls_back_to_workload() {
         assert_eq!(
             of(&[("service.name", "unknown_service:python"), ("k8s.deployment.name", "cart"), ("service.namespace", "a/b")]).service,
             ServiceId::new("east", "a_b", "cart")
@@ -90,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_tells_its_workload() {
+    fn infers_workload_from_pod_name() {
         for (pod, kind, workload) in [
             ("web-7d4b9c6f5-x2x9k", "Deployment", "web"),
             ("my-api-6d4cf56db6-8v6zx", "Deployment", "my-api"),

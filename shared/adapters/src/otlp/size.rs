@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bound_holds_for_every_kind_of_signal_and_is_close() {
+    fn estimate_is_tight_upper_bound() {
         for sample in ["", "plain", "\"quoted\\\" ", "\n\t\r\u{0}\u{1f}\u{7f}", "größer als 😀"] {
             for signal in signals(sample) {
                 let (size, bound) = (serde_json::to_vec(&signal).unwrap().len(), json_bytes_max(&signal));

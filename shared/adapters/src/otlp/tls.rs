@@ -17,13 +17,13 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 /// Minimum time between two checks of the files.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent handshakes. Further connections wait in the kernel's queue.
 const HANDSHAKES_MAX: usize = 256;
 /// Timeout for a handshake.
 const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
 /// Minimum time between two log messages about failed handshakes.
-const TELL_EVERY: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A certificate or key file that cannot be used, and the reason.
 #[derive(Debug, thiserror::Error)]
@@ -38,15 +38,15 @@ pub struct CertificateError {
 pub struct ServerCertificate {
     certificate_file: PathBuf,
     key_file: PathBuf,
-    held: Mutex<Held>,
+    cached: Mutex<CachedCertificate>,
 }
 
 #[derive(Debug)]
-struct Held {
+struct CachedCertificate {
     key: Arc<CertifiedKey>,
     /// Versions of the files at the last read, even if the files were invalid.
     versions: Versions,
-    looked_at: Instant,
+    checked_at: Instant,
 }
 
 /// Inode, modification time and size of both files. They change when a file is written or replaced.
@@ -61,33 +61,33 @@ impl ServerCertificate {
         let (certificate_file, key_file) = (certificate_file.into(), key_file.into());
         let versions = [version(&certificate_file), version(&key_file)];
         let key = read(&certificate_file, &key_file)?;
-        Ok(Self { certificate_file, key_file, held: Mutex::new(Held { key, versions, looked_at: Instant::now() }) })
+        Ok(Self { certificate_file, key_file, cached: Mutex::new(CachedCertificate { key, versions, checked_at: Instant::now() }) })
     }
 
     fn current(&self) -> Arc<CertifiedKey> {
         // The values are consistent even if another thread panicked while it held the lock.
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-        if held.looked_at.elapsed() >= LOOK_EVERY {
-            held.looked_at = Instant::now();
-            self.look(&mut held);
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if cached.checked_at.elapsed() >= CHECK_INTERVAL {
+            cached.checked_at = Instant::now();
+            self.refresh(&mut cached);
         }
-        Arc::clone(&held.key)
+        Arc::clone(&cached.key)
     }
 
     /// Reads the files again if they have changed. If only one of them has been replaced so far, they do not match, and the gateway keeps
     /// the last certificate.
-    fn look(&self, held: &mut Held) {
+    fn refresh(&self, cached: &mut CachedCertificate) {
         let versions = [version(&self.certificate_file), version(&self.key_file)];
-        if versions == held.versions {
+        if versions == cached.versions {
             return;
         }
-        held.versions = versions;
+        cached.versions = versions;
         match read(&self.certificate_file, &self.key_file) {
             Ok(key) => {
                 tracing::info!(file = %self.certificate_file.display(), "a new certificate was read");
-                held.key = key;
+                cached.key = key;
             }
-            Err(error) => tracing::warn!(%error, "the new certificate cannot be used; the last one is kept"),
+            Err(error) => tracing::warn!(%error, "the new certificate cannot be used; keeping the previous one"),
         }
     }
 }
@@ -110,10 +110,10 @@ fn read(certificate_file: &Path, key_file: &Path) -> Result<Arc<CertifiedKey>, C
         .collect::<Result<_, _>>()
         .map_err(|error| bad(certificate_file, format!("no certificate in PEM: {error}")))?;
     if chain.is_empty() {
-        return Err(bad(certificate_file, "holds no certificate in PEM".to_owned()));
+        return Err(bad(certificate_file, "contains no PEM certificate".to_owned()));
     }
     let key =
-        PrivateKeyDer::from_pem_slice(&bytes(key_file)?).map_err(|error| bad(key_file, format!("holds no private key in PEM: {error}")))?;
+        PrivateKeyDer::from_pem_slice(&bytes(key_file)?).map_err(|error| bad(key_file, format!("contains no PEM private key: {error}")))?;
     let certified = CertifiedKey::from_der(chain, key, &provider());
     certified.map(Arc::new).map_err(|error| bad(key_file, format!("is not the key of {}: {error}", certificate_file.display())))
 }
@@ -127,7 +127,7 @@ pub(super) struct TlsListener {
     listener: TcpListener,
     acceptor: TlsAcceptor,
     handshakes: JoinSet<Result<(TlsStream<TcpStream>, SocketAddr), String>>,
-    told_at: Option<Instant>,
+    logged_at: Option<Instant>,
 }
 
 impl TlsListener {
@@ -137,15 +137,15 @@ impl TlsListener {
             .with_no_client_auth()
             .with_cert_resolver(certificate);
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Self { listener, acceptor: TlsAcceptor::from(Arc::new(config)), handshakes: JoinSet::new(), told_at: None })
+        Ok(Self { listener, acceptor: TlsAcceptor::from(Arc::new(config)), handshakes: JoinSet::new(), logged_at: None })
     }
 
     /// Counts and logs a failed handshake. The sender sees only a closed connection, so the log must contain the reason.
-    fn tell(&mut self, why: &str) {
+    fn report_failure(&mut self, why: &str) {
         metrics::counter!("picket_gateway_tls_failures_total").increment(1);
-        if self.told_at.is_none_or(|at| at.elapsed() >= TELL_EVERY) {
-            self.told_at = Some(Instant::now());
-            tracing::warn!(why, "a sender did not get through the TLS handshake");
+        if self.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+            self.logged_at = Some(Instant::now());
+            tracing::warn!(why, "TLS handshake with a sender failed");
         }
     }
 }
@@ -159,12 +159,12 @@ impl Listener for TlsListener {
             tokio::select! {
                 (stream, sender) = Listener::accept(&mut self.listener), if self.handshakes.len() < HANDSHAKES_MAX => {
                     let acceptor = self.acceptor.clone();
-                    self.handshakes.spawn(shake_hands(acceptor, stream, sender));
+                    self.handshakes.spawn(handshake(acceptor, stream, sender));
                 }
                 Some(done) = self.handshakes.join_next() => match done {
                     Ok(Ok(connection)) => return connection,
-                    Ok(Err(why)) => self.tell(&why),
-                    Err(error) => self.tell(&error.to_string()),
+                    Ok(Err(why)) => self.report_failure(&why),
+                    Err(error) => self.report_failure(&error.to_string()),
                 },
             }
         }
@@ -175,20 +175,20 @@ impl Listener for TlsListener {
     }
 }
 
-async fn shake_hands(acceptor: TlsAcceptor, stream: TcpStream, sender: SocketAddr) -> Result<(TlsStream<TcpStream>, SocketAddr), String> {
+async fn handshake(acceptor: TlsAcceptor, stream: TcpStream, sender: SocketAddr) -> Result<(TlsStream<TcpStream>, SocketAddr), String> {
     match tokio::time::timeout(HANDSHAKE_DEADLINE, acceptor.accept(stream)).await {
         Ok(Ok(stream)) => Ok((stream, sender)),
         Ok(Err(error)) => Err(format!("{sender}: {error}{}", hint(&error))),
-        Err(_) => Err(format!("{sender}: it took too long")),
+        Err(_) => Err(format!("{sender}: timed out")),
     }
 }
 
 /// Returns a hint about the sender's settings, if the error indicates what is wrong.
 fn hint(error: &std::io::Error) -> &'static str {
     match error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>()) {
-        Some(rustls::Error::InvalidMessage(_)) => " (it speaks plain text: its endpoint must begin with https://)",
+        Some(rustls::Error::InvalidMessage(_)) => " (the sender does not use TLS: its endpoint must begin with https://)",
         Some(rustls::Error::AlertReceived(_)) => {
-            " (it does not trust the certificate: give it the CA, and an address that the certificate names)"
+            " (the sender does not trust the certificate: give it the CA, and an address that the certificate names)"
         }
         _ => "",
     }

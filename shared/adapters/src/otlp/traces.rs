@@ -1,6 +1,6 @@
-//! Spans as signals.
+//! Converts spans to signals.
 
-use super::attributes::{attributes, cleaned};
+use super::attributes::{attributes, sanitize};
 use super::batches::{Batches, Rejected};
 use super::names;
 use super::points::timestamp;
@@ -15,7 +15,7 @@ use picket_core::time::Timestamp;
 
 const NAME_BYTES_MAX: usize = 255;
 
-/// Finished spans, with the callee's name taken out of the attributes.
+/// Converts finished spans, and moves the callee's name from the attributes to `peer_service`.
 #[must_use]
 pub fn normalise_traces(
     request: &ExportTraceServiceRequest,
@@ -55,7 +55,7 @@ fn normalise(sent: &OtlpSpan, resource: &Resource, received_at: Timestamp) -> Re
         trace_id: hex::encode(&sent.trace_id),
         span_id: hex::encode(&sent.span_id),
         parent_span_id: if zero(&sent.parent_span_id) { String::new() } else { hex::encode(&sent.parent_span_id) },
-        name: cleaned(&sent.name, NAME_BYTES_MAX),
+        name: sanitize(&sent.name, NAME_BYTES_MAX),
         kind: kind(sent.kind),
         start,
         end,

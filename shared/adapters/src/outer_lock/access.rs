@@ -1,12 +1,12 @@
-//! How a lock server is shown who asks: account, CA, client certificate.
+//! Credentials and TLS settings for a lock server.
 
 use std::fmt;
 use std::path::PathBuf;
 
-/// What is shown to the server and what is asked of it. Empty fields are not used.
+/// Settings that are `None` are not used.
 #[derive(Clone, Default)]
 pub struct Access {
-    /// Account and password; an empty account is the server's default one.
+    /// The user name and password. An empty name selects the server's default user.
     pub account: Option<(String, String)>,
     /// The server's CA in PEM; `None` trusts the system's roots.
     pub ca_pem: Option<Vec<u8>>,
@@ -15,7 +15,7 @@ pub struct Access {
 }
 
 impl fmt::Debug for Access {
-    /// Without the secrets.
+    /// Omits the secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Access")
             .field("account", &self.account.as_ref().map(|(name, _)| name))
@@ -25,13 +25,11 @@ impl fmt::Debug for Access {
     }
 }
 
-/// A file of the access could not be read.
+/// A password, certificate or key file cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[error("{path}: cannot be read ({error}); it is named in orchestration.distributed_locks")]
+#[error("{path}: cannot be read ({error}); the file is configured in orchestration.distributed_locks")]
 pub struct AccessError {
-    /// Which file.
     path: PathBuf,
-    /// Why not.
     error: std::io::Error,
 }
 
@@ -39,9 +37,9 @@ impl Access {
     /// Reads the files that the configuration names.
     ///
     /// # Errors
-    /// [`AccessError`] naming the file that cannot be read.
+    /// Returns an error that names the unreadable file.
     pub fn read(named: &picket_core::config::ServerAccess) -> Result<Self, AccessError> {
-        // Bundles of certificates have comments in any encoding.
+        // Certificate bundles may contain comments in any encoding.
         let read = |path: &str| picket_token_file::read_text(path).map(String::into_bytes).or_else(|_| std::fs::read(path));
         let optional = |path: &str| match path {
             "" => Ok(None),

@@ -1,4 +1,4 @@
-//! The suite of `OuterLock`: what the lock in memory, etcd and Redis MUST all do.
+//! The conformance suite for `OuterLock`. The in-memory, etcd and Redis locks MUST all pass it.
 
 use picket_core::ports::{OuterGrant, OuterLock};
 use picket_core::scope::Scope;
@@ -6,41 +6,38 @@ use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// What the suite needs of a lock server beside the lock itself.
-pub trait LockBench {
-    /// The implementation.
+/// Controls the lock server under test.
+pub trait LockFixture {
     type Lock: OuterLock + Clone + 'static;
-    /// A short TTL that the server keeps to.
+    /// Returns a short TTL that the server honours.
     fn ttl_ms(&self) -> u64;
-    /// A client of its own, as another process has one.
+    /// Creates an independent client, as another process would.
     fn client(&self) -> Self::Lock;
-    /// Takes the lock away from whoever holds it, as an administrator could.
+    /// Removes the lock regardless of its holder, as an administrator could.
     fn revoke(&self, scope: &Scope) -> impl Future<Output = ()>;
-    /// Ends the server.
+    /// Stops the server.
     fn stop(&mut self) -> impl Future<Output = ()>;
 }
 
-/// A TTL that does not end while a step of the suite runs.
+/// A TTL that does not expire during a test.
 const LONG_MS: u64 = 60_000;
-/// Longest wait for anything.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs the whole suite on an empty server, and stops it.
 ///
 /// # Panics
-/// With what the implementation missed.
-pub async fn outer_lock<B: LockBench>(bench: &mut B) {
-    is_exclusive(bench).await;
-    gives_the_same_request_the_same_grant(bench).await;
-    is_released_by_its_holder_only(bench).await;
-    passes_on_when_its_holder_dies(bench).await;
-    is_kept_by_renewing(bench).await;
-    says_when_it_was_taken_away(bench).await;
-    keeps_names_apart(bench).await;
-    never_has_two_holders(bench).await;
-    is_lost_when_the_server_is_gone(bench).await;
+/// Panics if the implementation violates a requirement.
+pub async fn outer_lock<B: LockFixture>(fixture: &mut B) {
+    is_exclusive(fixture).await;
+    gives_the_same_request_the_same_grant(fixture).await;
+    is_released_by_its_holder_only(fixture).await;
+    expires_when_holder_dies(fixture).await;
+    is_kept_by_renewing(fixture).await;
+    reports_revocation(fixture).await;
+    keeps_names_apart(fixture).await;
+    never_has_two_holders(fixture).await;
+    is_lost_when_the_server_is_gone(fixture).await;
 }
 
 fn scope(name: &str) -> Scope {
@@ -55,37 +52,37 @@ async fn is_refused<L: OuterLock>(lock: &L, scope: &Scope, holder: &str) -> bool
     lock.acquire(scope, holder, LONG_MS).await.expect("acquire").is_none()
 }
 
-/// Asks until the lock is free.
+/// Retries until it acquires the lock.
 async fn wait_for<L: OuterLock>(lock: &L, scope: &Scope, holder: &str, ttl_ms: u64) -> OuterGrant {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(grant) = lock.acquire(scope, holder, ttl_ms).await.expect("acquire") {
             return grant;
         }
-        assert!(Instant::now() < deadline, "{scope} MUST become free within {PATIENCE:?}");
-        tokio::time::sleep(LOOK).await;
+        assert!(Instant::now() < deadline, "{scope} MUST become free within {WAIT_TIMEOUT:?}");
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn is_exclusive<B: LockBench>(bench: &B) {
-    let (one, two, scope) = (bench.client(), bench.client(), scope("exclusive"));
+async fn is_exclusive<B: LockFixture>(fixture: &B) {
+    let (one, two, scope) = (fixture.client(), fixture.client(), scope("exclusive"));
     assert_eq!(one.remaining_ms(&scope, "a"), 0, "nothing is held before it is taken");
     take(&one, &scope, "a", LONG_MS).await;
     let remaining_ms = one.remaining_ms(&scope, "a");
     assert!((1..=LONG_MS).contains(&remaining_ms), "{remaining_ms} ms of {LONG_MS}");
     assert!(is_refused(&two, &scope, "b").await, "a second holder MUST be refused");
     assert!(is_refused(&one, &scope, "b").await, "a second holder MUST be refused by the first one's client as well");
-    assert_eq!(two.remaining_ms(&scope, "b"), 0, "what was refused is not held");
-    assert!(!two.renew(&scope, "b", LONG_MS).await.expect("renew"), "renewing MUST NOT take");
-    assert!(one.renew(&scope, "a", LONG_MS).await.expect("renew"), "asking MUST NOT disturb the holder");
+    assert_eq!(two.remaining_ms(&scope, "b"), 0, "a refused lock is not held");
+    assert!(!two.renew(&scope, "b", LONG_MS).await.expect("renew"), "renewing MUST NOT acquire the lock");
+    assert!(one.renew(&scope, "a", LONG_MS).await.expect("renew"), "a refused request MUST NOT affect the holder");
     one.release(&scope, "a").await.expect("release");
-    assert!(!two.renew(&scope, "b", LONG_MS).await.expect("renew"), "renewing MUST NOT take what is free either");
+    assert!(!two.renew(&scope, "b", LONG_MS).await.expect("renew"), "renewing MUST NOT acquire a free lock either");
     take(&two, &scope, "b", LONG_MS).await;
     two.release(&scope, "b").await.expect("release");
 }
 
-async fn gives_the_same_request_the_same_grant<B: LockBench>(bench: &B) {
-    let (one, again, other, scope) = (bench.client(), bench.client(), bench.client(), scope("same"));
+async fn gives_the_same_request_the_same_grant<B: LockFixture>(fixture: &B) {
+    let (one, again, other, scope) = (fixture.client(), fixture.client(), fixture.client(), scope("same"));
     let first = take(&one, &scope, "a", LONG_MS).await;
     assert_eq!(take(&one, &scope, "a", LONG_MS).await, first, "the same request MUST get the same grant");
     assert_eq!(take(&again, &scope, "a", LONG_MS).await, first, "also on another connection: the first answer may have been lost");
@@ -95,16 +92,16 @@ async fn gives_the_same_request_the_same_grant<B: LockBench>(bench: &B) {
     other.release(&scope, "b").await.expect("release");
 }
 
-async fn is_released_by_its_holder_only<B: LockBench>(bench: &B) {
-    let (one, two, scope) = (bench.client(), bench.client(), scope("release"));
+async fn is_released_by_its_holder_only<B: LockFixture>(fixture: &B) {
+    let (one, two, scope) = (fixture.client(), fixture.client(), scope("release"));
     let first = take(&one, &scope, "a", LONG_MS).await;
     two.release(&scope, "b").await.expect("releasing what is not held is no error");
     one.release(&scope, "b").await.expect("releasing what is not held is no error");
     assert!(is_refused(&two, &scope, "b").await, "only its holder MUST be able to release it");
     assert!(one.renew(&scope, "a", LONG_MS).await.expect("renew"));
     one.release(&scope, "a").await.expect("release");
-    assert_eq!(one.remaining_ms(&scope, "a"), 0, "what was given back is not held");
-    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "what was given back MUST NOT be renewed");
+    assert_eq!(one.remaining_ms(&scope, "a"), 0, "a released lock is not held");
+    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "a released lock MUST NOT be renewed");
     let second = take(&two, &scope, "b", LONG_MS).await;
     assert!(
         second.fence >= first.fence && (second.fence > first.fence || first.fence.is_none()),
@@ -115,38 +112,38 @@ async fn is_released_by_its_holder_only<B: LockBench>(bench: &B) {
     two.release(&scope, "b").await.expect("release");
 }
 
-async fn passes_on_when_its_holder_dies<B: LockBench>(bench: &B) {
-    let (one, two, scope) = (bench.client(), bench.client(), scope("dies"));
-    let first = take(&one, &scope, "a", bench.ttl_ms()).await;
+async fn expires_when_holder_dies<B: LockFixture>(fixture: &B) {
+    let (one, two, scope) = (fixture.client(), fixture.client(), scope("dies"));
+    let first = take(&one, &scope, "a", fixture.ttl_ms()).await;
     let second = wait_for(&two, &scope, "b", LONG_MS).await;
-    assert_eq!(one.remaining_ms(&scope, "a"), 0, "the first holder MUST have stopped to count on it before another gets it");
+    assert_eq!(one.remaining_ms(&scope, "a"), 0, "the first holder MUST stop relying on the lock before another gets it");
     assert!(
         second.fence >= first.fence && (second.fence > first.fence || first.fence.is_none()),
         "{first:?}, {second:?}: a fence MUST rise"
     );
-    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "what ran out MUST NOT be renewed");
+    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "an expired lock MUST NOT be renewed");
     one.release(&scope, "a").await.expect("release");
     assert!(two.renew(&scope, "b", LONG_MS).await.expect("renew"));
     two.release(&scope, "b").await.expect("release");
 }
 
-/// Three times the TTL long. A machine that stalls for a whole TTL loses the lock by right: then it is tried again.
-async fn is_kept_by_renewing<B: LockBench>(bench: &B) {
-    let (one, two, scope) = (bench.client(), bench.client(), scope("kept"));
+/// Renews the lock for three TTLs. If the machine stalls for a whole TTL, the lock expires legitimately and the test retries.
+async fn is_kept_by_renewing<B: LockFixture>(fixture: &B) {
+    let (one, two, scope) = (fixture.client(), fixture.client(), scope("kept"));
     for _ in 0..10 {
-        take(&one, &scope, "a", bench.ttl_ms()).await;
-        let kept = keeps(&one, &two, &scope, bench.ttl_ms()).await;
+        take(&one, &scope, "a", fixture.ttl_ms()).await;
+        let kept = renew_repeatedly(&one, &two, &scope, fixture.ttl_ms()).await;
         one.release(&scope, "a").await.expect("release");
         two.release(&scope, "b").await.expect("release");
         if kept {
             return;
         }
     }
-    panic!("the machine stalled ten times for a whole TTL: nothing can be said about renewing");
+    panic!("the machine stalled ten times for a whole TTL: renewal cannot be tested");
 }
 
-/// False when the machine stalled.
-async fn keeps<L: OuterLock>(one: &L, two: &L, scope: &Scope, ttl_ms: u64) -> bool {
+/// Returns false if the machine stalled.
+async fn renew_repeatedly<L: OuterLock>(one: &L, two: &L, scope: &Scope, ttl_ms: u64) -> bool {
     let end = Instant::now() + Duration::from_millis(3 * ttl_ms);
     while Instant::now() < end {
         let refused = is_refused(two, scope, "b").await;
@@ -154,31 +151,31 @@ async fn keeps<L: OuterLock>(one: &L, two: &L, scope: &Scope, ttl_ms: u64) -> bo
         if left_ms == 0 {
             return false;
         }
-        assert!(refused, "a lock that is renewed in time MUST NOT pass on");
+        assert!(refused, "a lock that is renewed in time MUST NOT go to another holder");
         if !one.renew(scope, "a", ttl_ms).await.expect("renew") {
             assert!(asked.elapsed() >= Duration::from_millis(left_ms), "renewing in time MUST succeed");
             return false;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     true
 }
 
-async fn says_when_it_was_taken_away<B: LockBench>(bench: &B) {
-    let (one, two, scope) = (bench.client(), bench.client(), scope("taken"));
+async fn reports_revocation<B: LockFixture>(fixture: &B) {
+    let (one, two, scope) = (fixture.client(), fixture.client(), scope("taken"));
     take(&one, &scope, "a", LONG_MS).await;
-    bench.revoke(&scope).await;
-    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "the holder MUST learn that it was taken away");
-    assert_eq!(one.remaining_ms(&scope, "a"), 0, "and not count on it any more");
-    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "renewing MUST NOT take it anew");
+    fixture.revoke(&scope).await;
+    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "the holder MUST learn that the lock was revoked");
+    assert_eq!(one.remaining_ms(&scope, "a"), 0, "the holder MUST NOT rely on a revoked lock");
+    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "renewing MUST NOT reacquire the lock");
     take(&two, &scope, "b", LONG_MS).await;
     two.release(&scope, "b").await.expect("release");
     take(&one, &scope, "a", LONG_MS).await;
     one.release(&scope, "a").await.expect("release");
 }
 
-async fn keeps_names_apart<B: LockBench>(bench: &B) {
-    let lock = bench.client();
+async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
+    let lock = fixture.client();
     let long = "x".repeat(2000);
     let nasty =
         ["shop", "shop2", "shop/", "shop/x", "", "*", "{shop}", "a\r\nDEL b", "\0", "' redis.call('FLUSHALL') --", "é\u{202e}", &long];
@@ -195,7 +192,7 @@ async fn keeps_names_apart<B: LockBench>(bench: &B) {
         lock.release(scope, holder).await.expect("release");
         for (scope, holder) in scopes.iter().zip(&holders).skip(index + 1) {
             assert!(lock.remaining_ms(scope, holder) > 0);
-            // Asking the server of every pair would take a minute on etcd; the next one and the last show a release that reached too far.
+            // Checking every pair would take a minute on etcd. The next scope and the last one are enough to detect a release that deleted too many keys.
             if scope == &scopes[index + 1] || Some(scope) == scopes.last() {
                 assert!(lock.renew(scope, holder, LONG_MS).await.expect("renew"), "{scope:?} was released with another scope");
             }
@@ -203,26 +200,26 @@ async fn keeps_names_apart<B: LockBench>(bench: &B) {
     }
 }
 
-/// Who counts on the lock now, and by which client.
+/// The client and name of the holder that currently relies on the lock.
 type Incumbent<L> = Arc<Mutex<Option<(L, String)>>>;
 
-/// Contenders that take, hold, release, or die holding it: whoever gets the lock looks whether anybody else still counts on it.
-async fn never_has_two_holders<B: LockBench>(bench: &B) {
+/// Contenders acquire the lock and either release or abandon it. Each new holder checks that the previous one no longer relies on it.
+async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
     const CONTENDERS: u64 = 6;
     const TURNS: u64 = 5;
-    let (scope, ttl_ms) = (scope("contended"), bench.ttl_ms());
+    let (scope, ttl_ms) = (scope("contended"), fixture.ttl_ms());
     let incumbent: Incumbent<B::Lock> = Arc::default();
     let contenders: Vec<_> = (0..CONTENDERS)
         .map(|contender| {
-            let (lock, scope, incumbent) = (bench.client(), scope.clone(), Arc::clone(&incumbent));
+            let (lock, scope, incumbent) = (fixture.client(), scope.clone(), Arc::clone(&incumbent));
             tokio::spawn(async move {
                 for turn in 0..TURNS {
                     let holder = format!("contender {contender}, turn {turn}");
                     wait_for(&lock, &scope, &holder, ttl_ms).await;
                     enter(&incumbent, &lock, &scope, &holder);
-                    // One turn of each dies holding it, at a different turn for each.
+                    // Each contender abandons the lock in one turn, which varies between contenders.
                     if turn != contender % TURNS {
-                        tokio::time::sleep(LOOK).await;
+                        tokio::time::sleep(POLL_INTERVAL).await;
                         leave(&incumbent, &holder);
                         lock.release(&scope, &holder).await.expect("release");
                     }
@@ -236,9 +233,9 @@ async fn never_has_two_holders<B: LockBench>(bench: &B) {
 }
 
 fn enter<L: OuterLock + Clone>(incumbent: &Incumbent<L>, lock: &L, scope: &Scope, holder: &str) {
-    let mut incumbent = incumbent.lock().expect("nobody panicked here");
+    let mut incumbent = incumbent.lock().expect("the mutex is not poisoned");
     if lock.remaining_ms(scope, holder) == 0 {
-        // The machine stalled for a whole TTL: this one does not count on it.
+        // The machine stalled for a whole TTL, so this holder does not rely on the lock.
         return;
     }
     if let Some((other, name)) = &*incumbent {
@@ -248,20 +245,20 @@ fn enter<L: OuterLock + Clone>(incumbent: &Incumbent<L>, lock: &L, scope: &Scope
 }
 
 fn leave<L>(incumbent: &Incumbent<L>, holder: &str) {
-    incumbent.lock().expect("nobody panicked here").take_if(|(_, name)| name == holder);
+    incumbent.lock().expect("the mutex is not poisoned").take_if(|(_, name)| name == holder);
 }
 
-async fn is_lost_when_the_server_is_gone<B: LockBench>(bench: &mut B) {
-    let (lock, scope) = (bench.client(), scope("gone"));
-    let deadline = Instant::now() + PATIENCE;
-    take(&lock, &scope, "a", bench.ttl_ms()).await;
-    bench.stop().await;
+async fn is_lost_when_the_server_is_gone<B: LockFixture>(fixture: &mut B) {
+    let (lock, scope) = (fixture.client(), scope("gone"));
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    take(&lock, &scope, "a", fixture.ttl_ms()).await;
+    fixture.stop().await;
     while lock.remaining_ms(&scope, "a") > 0 {
-        assert!(lock.renew(&scope, "a", bench.ttl_ms()).await.is_err(), "no server, no promise");
-        assert!(Instant::now() < deadline, "an unanswered renewal MUST NOT prolong");
+        assert!(lock.renew(&scope, "a", fixture.ttl_ms()).await.is_err(), "renewing MUST fail without a server");
+        assert!(Instant::now() < deadline, "an unanswered renewal MUST NOT extend the lock");
     }
-    assert!(lock.renew(&scope, "a", bench.ttl_ms()).await.is_err());
+    assert!(lock.renew(&scope, "a", fixture.ttl_ms()).await.is_err());
     assert_eq!(lock.remaining_ms(&scope, "a"), 0, "after its deadline it counts as lost");
-    assert!(lock.acquire(&scope, "a", bench.ttl_ms()).await.is_err());
-    assert!(lock.release(&scope, "a").await.is_err(), "whether it was released MUST NOT be made up");
+    assert!(lock.acquire(&scope, "a", fixture.ttl_ms()).await.is_err());
+    assert!(lock.release(&scope, "a").await.is_err(), "releasing MUST fail without a server");
 }

@@ -1,10 +1,10 @@
-//! The key of a scope: two scopes never share one, and no name reaches into another's.
+//! Maps scopes to lock keys. Each scope has a unique key, and no key is nested under another.
 
 use picket_core::scope::Scope;
 use sha2::{Digest as _, Sha256};
 use std::fmt::Write as _;
 
-/// Longest part that is written out; a longer one is hashed.
+/// Longer parts are hashed.
 const PART_MAX: usize = 200;
 
 /// `PREFIX/ns/CLUSTER/NAMESPACE`, `PREFIX/cluster/CLUSTER` or `PREFIX/ext/SYSTEM/ID`. Every byte of a name that is not a letter, a digit,
@@ -48,14 +48,14 @@ mod tests {
     }
 
     #[test]
-    fn a_usual_name_reads_as_it_is() {
+    fn keeps_ordinary_names_readable() {
         assert_eq!(namespace("east-1", "shop"), "picket/locks/ns/east-1/shop");
         assert_eq!(scope_key("p", &Scope::Cluster("east".into())), "p/cluster/east");
         assert_eq!(scope_key("p", &Scope::External("github".into(), "acme/app".into())), "p/ext/github/acme%2Fapp");
     }
 
     #[test]
-    fn no_name_reaches_into_another() {
+    fn keys_never_collide() {
         let long = "x".repeat(300);
         let names = ["a", "a/b", "a%2Fb", "a%", "a\n", "a\0", "a b", "{a}", "a*", "", "é", "..", &long, &format!("{long}y")];
         let mut keys = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! What the outer locks have in common: names of keys, the holder's own count of its time, access to a server.
+//! Code that all outer locks share: key names, local expiry tracking and server credentials.
 
 mod access;
 #[cfg(test)]
@@ -6,24 +6,23 @@ pub mod conformance;
 mod key;
 #[cfg(test)]
 pub mod server_child;
-mod tenure;
+mod expiry;
 #[cfg(test)]
 pub mod test_pki;
 
 pub use access::{Access, AccessError};
 pub use key::scope_key;
-pub use tenure::{Stopwatch, Tenures, stopwatch};
+pub use expiry::{Stopwatch, ExpiryTracker, stopwatch};
 
 use std::time::Duration;
 
-/// What every outer lock is told.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LockSettings {
-    /// What its keys begin with, without a slash at the end.
+    /// The prefix of all keys, without a trailing slash.
     pub key_prefix: String,
-    /// Deadline of one call, whatever number of servers it asks.
+    /// The timeout of one call, however many servers it tries.
     pub call_timeout: Duration,
-    /// Drift between the server's clock and this machine's, ratio 0..1: so much of a TTL is not counted on.
+    /// The allowance for clock drift between the server and this machine: the fraction (0..1) of each TTL that the holder does not rely on.
     pub drift: f64,
 }
 

@@ -1,12 +1,11 @@
-//! A lock server as a child process, for the conformance suites: on a free port, with a data folder of its own.
+//! Runs a server for tests as a child process, on free ports and with a temporary data folder.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long a server may take until it answers.
-const READY: Duration = Duration::from_secs(60);
-/// A port that was free may be taken by the time the server listens on it.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Startup is retried, because another process may take a free port before the server binds it.
 const STARTS_MAX: u32 = 5;
 
 /// A running server. Dropping it kills it and removes its data.
@@ -16,28 +15,27 @@ pub struct ServerChild {
     ports: Vec<u16>,
 }
 
-/// What to run.
 pub struct ServerProgram {
-    /// Its name on the PATH.
+    /// The name of the executable on the PATH.
     pub program: &'static str,
-    /// The Debian package that it comes with.
+    /// The Debian package that provides it.
     pub debian: &'static str,
-    /// How many ports it needs.
+    /// The number of ports that the server needs.
     pub ports: usize,
-    /// Its arguments, from its data folder and its ports.
+    /// Builds the arguments from the data folder and the ports.
     pub arguments: fn(&Path, &[u16]) -> Vec<String>,
 }
 
 impl ServerChild {
-    /// Starts a server and asks until `is_ready` says yes. `files` are put into its folder first.
+    /// Writes `files` to the data folder, starts the server, and polls until `is_ready` returns true.
     ///
     /// # Panics
-    /// When the program is not installed or does not start: a suite that needs a server never passes without one.
+    /// Panics if the program is not installed or does not start, so that a test never passes without its server.
     pub async fn start(server: &ServerProgram, files: &[(&str, &str)], is_ready: impl AsyncFn(&[u16]) -> bool) -> Self {
         let mut log = String::new();
         for _ in 0..STARTS_MAX {
             let mut started = Self::spawn(server, files);
-            let deadline = Instant::now() + READY;
+            let deadline = Instant::now() + STARTUP_TIMEOUT;
             while Instant::now() < deadline && !started.has_ended() {
                 if is_ready(&started.ports).await {
                     return started;
@@ -70,12 +68,10 @@ impl ServerChild {
         Self { child, folder, ports }
     }
 
-    /// The port of that number.
     pub fn port(&self, index: usize) -> u16 {
         self.ports[index]
     }
 
-    /// Its folder.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -84,9 +80,9 @@ impl ServerChild {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// SIGKILL, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
-        // Both fail only when it has ended already.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -105,7 +101,7 @@ fn find(program: &str) -> Option<PathBuf> {
     folders.map(|folder| folder.join(program)).find(|file| file.is_file())
 }
 
-/// Ports that nobody listens on now, all different.
+/// Returns distinct ports that are currently free.
 fn free_ports(count: usize) -> Vec<u16> {
     let listeners: Vec<_> = (0..count).map(|_| std::net::TcpListener::bind(("127.0.0.1", 0)).expect("a free port")).collect();
     listeners.iter().map(|listener| listener.local_addr().expect("its address").port()).collect()

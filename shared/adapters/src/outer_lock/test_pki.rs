@@ -1,10 +1,9 @@
-//! Certificates of a lock server that asks its clients for theirs.
+//! Test certificates for a lock server with mutual TLS.
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose as Usage, IsCa, Issuer, KeyPair};
 
-/// All in PEM.
+/// All values are PEM-encoded.
 pub struct TestPki {
-    /// The CA.
     pub ca: String,
     /// Certificate and key for `localhost`.
     pub server: (String, String),
@@ -13,7 +12,6 @@ pub struct TestPki {
 }
 
 impl TestPki {
-    /// New keys.
     pub fn generate() -> Self {
         let mut ca = CertificateParams::default();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -34,12 +32,12 @@ impl TestPki {
         Self { ca: ca_pem, server, client }
     }
 
-    /// What the server reads.
+    /// Returns the names and contents of the server's files.
     pub fn files(&self) -> [(&str, &str); 3] {
         [("ca.pem", &self.ca), ("server.pem", &self.server.0), ("server.key", &self.server.1)]
     }
 
-    /// What a client shows.
+    /// Returns the client's certificate and key.
     pub fn identity(&self) -> (Vec<u8>, Vec<u8>) {
         (self.client.0.clone().into_bytes(), self.client.1.clone().into_bytes())
     }

@@ -1,4 +1,4 @@
-//! Answers of the query API as series, and its errors as what a caller can do about them.
+//! Converts responses of the query API to series or to port errors.
 
 use super::server::{Reply, SERVER};
 use picket_core::ports::{PortError, PortResult};
@@ -6,17 +6,15 @@ use picket_core::time::Timestamp;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// More series than this in one answer are refused: no measure of the table has so many in a cluster that one observer can read.
+/// The maximum number of series per response. No measure has this many in a cluster that a single observer can read.
 pub(super) const SERIES_MAX: usize = 100_000;
-/// Bytes of a server's own words that are repeated in an error.
-const WORDS_BYTES_MAX: usize = 300;
+/// The maximum length of server text that is quoted in an error.
+const QUOTE_BYTES_MAX: usize = 300;
 
-/// One series of an answer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Series {
-    /// Its labels.
     pub labels: BTreeMap<String, String>,
-    /// Its values, oldest first. One may be no number (NaN).
+    /// The samples, oldest first. A value may be NaN.
     pub points: Vec<(Timestamp, f64)>,
 }
 
@@ -27,12 +25,12 @@ struct Success {
 
 #[derive(Deserialize)]
 struct Data {
-    result: Vec<Sent>,
+    result: Vec<RawSeries>,
 }
 
-/// A vector's element has one value, a matrix's several. Native histograms have neither and are no series here.
+/// An element of a vector has `value`, and one of a matrix has `values`. Native histograms have neither and yield no points.
 #[derive(Deserialize)]
-struct Sent {
+struct RawSeries {
     metric: BTreeMap<String, String>,
     value: Option<(f64, String)>,
     #[serde(default)]
@@ -46,47 +44,46 @@ struct Failure {
     error: String,
 }
 
-/// The series of an answer.
 pub(super) fn series(reply: &Reply) -> PortResult<Vec<Series>> {
     if !(200..300).contains(&reply.status) {
         return Err(failure(reply));
     }
     let answer: Success = serde_json::from_slice(&reply.body)
-        .map_err(|error| refused(format!("what it sends is no answer of the query API ({error}); check prometheus_url")))?;
+        .map_err(|error| refused(format!("the response is not a query API result ({error}); check prometheus_url")))?;
     if answer.data.result.len() > SERIES_MAX {
-        return Err(refused(format!("the answer has more than {SERIES_MAX} series")));
+        return Err(refused(format!("the response has more than {SERIES_MAX} series")));
     }
-    answer.data.result.into_iter().map(one).collect()
+    answer.data.result.into_iter().map(parse_series).collect()
 }
 
-fn one(sent: Sent) -> PortResult<Series> {
+fn parse_series(sent: RawSeries) -> PortResult<Series> {
     let point = |(at_s, value): (f64, String)| match value.parse::<f64>() {
         Ok(value) => Ok((Timestamp((at_s * 1_000.0).round() as i64), value)),
-        Err(_) => Err(refused(format!("`{}` in its answer is no number", cut(&value)))),
+        Err(_) => Err(refused(format!("`{}` in the response is not a number", truncate(&value)))),
     };
     let points = sent.value.into_iter().chain(sent.values).map(point).collect::<PortResult<_>>()?;
     Ok(Series { labels: sent.metric, points })
 }
 
 fn failure(reply: &Reply) -> PortError {
-    let said: Failure = serde_json::from_slice(&reply.body).unwrap_or_default();
+    let body: Failure = serde_json::from_slice(&reply.body).unwrap_or_default();
     let status = reply.status;
     match status {
-        _ if said.error_type == "timeout" => PortError::Timeout { what: SERVER.to_owned() },
+        _ if body.error_type == "timeout" => PortError::Timeout { what: SERVER.to_owned() },
         300..=399 => refused(format!("it answers with a redirect (status {status}), perhaps to a sign-in page; check prometheus_url")),
         401 | 403 => refused(format!("it does not accept the credentials (status {status}); check prometheus_token_file")),
         404 | 405 => refused(format!("there is no query API at this address (status {status}); check prometheus_url")),
-        408 | 429 | 500..=599 => PortError::Unavailable { what: SERVER.to_owned(), why: words(status, &said) },
-        _ => refused(words(status, &said)),
+        408 | 429 | 500..=599 => PortError::Unavailable { what: SERVER.to_owned(), why: describe(status, &body) },
+        _ => refused(describe(status, &body)),
     }
 }
 
-fn words(status: u16, said: &Failure) -> String {
-    if said.error.is_empty() { format!("status {status}") } else { format!("status {status}, {}", cut(&said.error)) }
+fn describe(status: u16, body: &Failure) -> String {
+    if body.error.is_empty() { format!("status {status}") } else { format!("status {status}, {}", truncate(&body.error)) }
 }
 
-fn cut(text: &str) -> &str {
-    &text[..text.floor_char_boundary(WORDS_BYTES_MAX)]
+fn truncate(text: &str) -> &str {
+    &text[..text.floor_char_boundary(QUOTE_BYTES_MAX)]
 }
 
 fn refused(why: String) -> PortError {

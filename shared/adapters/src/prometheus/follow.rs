@@ -22,23 +22,23 @@ where
     F: Future<Output = PortResult<T>> + Send,
     B: Bus,
 {
-    let mut pauses = Pauses::default();
+    let mut backoff = Backoff::default();
     let transport = loop {
         match connect().await {
             Ok(transport) => break transport,
             // The token file may be created later.
-            Err(error) => tokio::time::sleep(pauses.after(&error)).await,
+            Err(error) => tokio::time::sleep(backoff.after(&error)).await,
         }
     };
     let follower = Follower::new(Prometheus::new(transport), bus, cluster.name.as_str().into(), &cluster.prometheus_matchers);
-    let mut follower = follower.sampling(samples);
+    let mut follower = follower.with_samples(samples);
     loop {
         let pause = match follower.step(clock.now()).await {
             Ok(pause) => {
-                pauses.end();
+                backoff.end();
                 pause
             }
-            Err(error) => pauses.after(&error),
+            Err(error) => backoff.after(&error),
         };
         tokio::time::sleep(pause).await;
     }
@@ -46,14 +46,14 @@ where
 
 /// Calculates the pauses between consecutive failures.
 #[derive(Debug, Default)]
-struct Pauses {
+struct Backoff {
     failures: u32,
 }
 
-impl Pauses {
+impl Backoff {
     fn after(&mut self, error: &PortError) -> Duration {
         if self.failures == 0 {
-            tracing::warn!(%error, "Prometheus is not read; trying again");
+            tracing::warn!(%error, "cannot read from Prometheus; retrying");
         }
         let longest_ms = (PAUSE_MS << self.failures.min(10)).min(PAUSE_MAX_MS);
         self.failures = self.failures.saturating_add(1);
@@ -62,7 +62,7 @@ impl Pauses {
 
     fn end(&mut self) {
         if self.failures > 0 {
-            tracing::info!(failures = self.failures, "Prometheus is read again");
+            tracing::info!(failures = self.failures, "reading from Prometheus has resumed");
         }
         self.failures = 0;
     }
@@ -75,7 +75,7 @@ mod tests {
     use crate::prometheus::HttpTransport;
 
     #[tokio::test]
-    async fn settings_that_cannot_be_used_do_not_end_it() {
+    async fn keeps_running_with_invalid_settings() {
         let connect = || std::future::ready(HttpTransport::new(&Cluster { prometheus_url: "prometheus".to_owned(), ..Cluster::default() }));
         let task = tokio::spawn(follow(Cluster::default(), connect, Vec::new(), InMemoryBus::default(), RunClock::real()));
         tokio::task::yield_now().await;

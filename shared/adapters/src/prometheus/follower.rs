@@ -1,9 +1,9 @@
-//! Follows one server: first the recent past, so that baselines are known at once, then each interval as it comes.
+//! Polls one server. It first reads the recent history, so that baselines are available immediately, and then each new interval.
 
 use super::request_sources::RequestSources;
 use super::server::{Prometheus, Range, Transport};
-use super::signals::Reader;
-use super::survey::{Present, Survey};
+use super::signals::PointConverter;
+use super::survey::{AvailableMeasure, Survey};
 use crate::otlp::Batches;
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
@@ -13,33 +13,33 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// What was scraped is there to be asked for after this long.
+/// The time after a scrape until its samples can be queried.
 const SETTLED_MS: i64 = 5_000;
-/// Intervals of the past that are read at the start, at most.
+/// The maximum number of past intervals to read at startup.
 const HISTORY_INTERVALS: i64 = 60;
-/// The bus keeps telemetry for an hour: older points would be gone before an agent that restarts reads them.
+/// The bus keeps telemetry for an hour, so older points would expire before a restarted agent reads them.
 const HISTORY_MAX_MS: i64 = 3_600_000;
-/// Intervals that are asked for at once.
+/// The maximum number of intervals per query.
 const READ_INTERVALS: i64 = 20;
-/// Between two intervals of the past, so that others get their turn on the bus.
+/// The pause between past intervals, which leaves room on the bus for other publishers.
 const HISTORY_PACE: Duration = Duration::from_millis(20);
-/// After so many queries that took too long, the server is left alone for a while.
-const SLOW_MAX: u32 = 3;
+/// The follower backs off after this many queries have timed out.
+const TIMEOUTS_MAX: u32 = 3;
 
 /// Publishes one cluster's metrics from a Prometheus server.
 pub struct Follower<T, B> {
     server: Prometheus<T>,
     bus: B,
     cluster: ClusterName,
-    /// Label matchers that choose the cluster's series; empty for all.
+    /// Label matchers that select the cluster's series; empty for all.
     matchers: String,
     /// Series whose samples are published as they are.
     samples: Vec<&'static str>,
     survey: Option<Survey>,
     sources: RequestSources,
-    /// Everything up to then was read; `None` before the first reading.
+    /// The end of the time range that has been read; `None` before the first read.
     read_until: Option<Timestamp>,
-    /// What was read and is not published yet, oldest first.
+    /// Batches that are not yet published, oldest first.
     waiting: VecDeque<(Timestamp, Vec<SignalBatch>)>,
 }
 
@@ -52,17 +52,17 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         Self { server, bus, cluster, matchers, samples: Vec::new(), survey: None, sources, read_until: None, waiting }
     }
 
-    /// Also publishes the samples of these series, as remote write brings them.
+    /// Also publishes the raw samples of these series, in the same form as remote write.
     #[must_use]
-    pub fn sampling(mut self, series: Vec<&'static str>) -> Self {
+    pub fn with_samples(mut self, series: Vec<&'static str>) -> Self {
         self.samples = series;
         self
     }
 
-    /// Publishes the next interval, and reads when none is left. Returns when there is something to do again.
+    /// Publishes the next interval, and queries the server first if none is pending. Returns the pause until the next step.
     ///
     /// # Errors
-    /// When the server or the bus does not answer. Nothing is lost: the next step goes on from there.
+    /// Returns an error if the server or the bus is unavailable. The next step resumes at the same point without losing data.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<Duration> {
         if self.waiting.is_empty() {
             self.read(now).await?;
@@ -82,16 +82,16 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         self.bus.put(&self.topic(), at.0.to_string().into_bytes()).await
     }
 
-    /// Where it is written up to when everything is published: a restart goes on from there.
+    /// Returns the topic that stores the last published time. The follower resumes there after a restart.
     fn topic(&self) -> String {
         format!("prometheus.{}", clean_token(self.cluster.as_str()))
     }
 
     async fn published_until(&self) -> PortResult<Option<Timestamp>> {
         let topic = self.topic();
-        let words = self.bus.latest(&topic, 0).await?;
-        let word = words.into_iter().find(|word| word.topic == topic).and_then(|word| String::from_utf8(word.value).ok());
-        Ok(word.and_then(|text| text.parse().ok()).map(Timestamp))
+        let values = self.bus.latest(&topic, 0).await?;
+        let entry = values.into_iter().find(|entry| entry.topic == topic).and_then(|entry| String::from_utf8(entry.value).ok());
+        Ok(entry.and_then(|text| text.parse().ok()).map(Timestamp))
     }
 
     /// The shortest interval of all measures; the others are multiples of it, or nearly so.
@@ -118,7 +118,7 @@ impl<T: Transport, B: Bus> Follower<T, B> {
             Some(until) => until,
             None => self.published_until().await?.unwrap_or(oldest),
         };
-        // A clock that was set back must not stop the reading for as long as it was set back.
+        // If the clock was set back, reading continues from the new time instead of waiting for the old one.
         let from = if from > now { settled } else { from.max(oldest) };
         let until = floor(settled.min(from.plus_ms(READ_INTERVALS * interval_ms)), interval_ms);
         if until > from {
@@ -131,22 +131,22 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         Ok(())
     }
 
-    /// Every measure after `from` and up to `until`, by time. One that fails is left out until the next survey, so that it holds up no other.
+    /// Returns the points of all measures after `from` and up to `until`, by time. A failing measure is skipped until the next survey, so that it does not block the others.
     async fn points(&mut self, from: Timestamp, until: Timestamp) -> PortResult<BTreeMap<Timestamp, Vec<MetricPoint>>> {
         let mut points: BTreeMap<Timestamp, Vec<MetricPoint>> = BTreeMap::new();
         let Some(survey) = &mut self.survey else { return Ok(points) };
         let mut failures = Vec::new();
         let (mut answered, mut slow) = (0, 0);
-        for Present { measure, interval_ms, has_failed } in &mut survey.present {
+        for AvailableMeasure { measure, interval_ms, has_failed } in &mut survey.present {
             let step_ms = *interval_ms;
             let range = Range { first: floor(from, step_ms).plus_ms(step_ms), last: floor(until, step_ms), step_ms };
             if *has_failed || range.first > range.last {
                 continue;
             }
-            match self.server.over(&measure.query(step_ms, &self.matchers), range).await {
+            match self.server.query_range(&measure.query(step_ms, &self.matchers), range).await {
                 Ok(series) => {
                     answered += 1;
-                    for point in (Reader { cluster: &self.cluster, sources: &mut self.sources }).points(measure, series) {
+                    for point in (PointConverter { cluster: &self.cluster, sources: &mut self.sources }).points(measure, series) {
                         points.entry(point.at).or_default().push(point);
                     }
                 }
@@ -157,19 +157,19 @@ impl<T: Transport, B: Bus> Follower<T, B> {
                     failures.push((measure.name, error));
                 }
             }
-            if slow >= SLOW_MAX {
+            if slow >= TIMEOUTS_MAX {
                 break;
             }
         }
         let Some((name, error)) = failures.first() else { return Ok(points) };
-        if answered == 0 || slow >= SLOW_MAX {
-            // It is the server, not a measure.
+        if answered == 0 || slow >= TIMEOUTS_MAX {
+            // The server is failing, not an individual measure.
             if answered == 0 {
                 self.survey = None;
             }
             return Err(error.clone());
         }
-        tracing::warn!(measure = name, %error, failed = failures.len(), "some measures of Prometheus are left out for some minutes");
+        tracing::warn!(measure = name, %error, failed = failures.len(), "some Prometheus queries failed; skipping them for a few minutes");
         Ok(points)
     }
 
@@ -180,7 +180,7 @@ impl<T: Transport, B: Bus> Follower<T, B> {
     }
 }
 
-/// The last multiple of an interval that is not after `at`.
+/// Rounds `at` down to a multiple of the interval.
 const fn floor(at: Timestamp, interval_ms: i64) -> Timestamp {
     Timestamp(at.0 - at.0.rem_euclid(interval_ms))
 }

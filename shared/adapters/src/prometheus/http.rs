@@ -6,39 +6,36 @@ use picket_core::ports::{PortError, PortResult};
 use picket_token_file::TokenFile;
 use std::time::Duration;
 
-/// Until a connection stands.
-const CONNECT: Duration = Duration::from_secs(5);
-/// One request, from its beginning to the last byte of its answer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of a request, up to the last byte of the response.
 const DEADLINE: Duration = Duration::from_secs(15);
-/// A longer answer is refused.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// A server at a URL.
 pub struct HttpTransport {
     http: reqwest::Client,
-    /// Without credentials, and without a slash at its end.
+    /// The base URL, without credentials or a trailing slash.
     address: String,
     user: Option<(String, Option<String>)>,
     token: Option<TokenFile>,
 }
 
 impl std::fmt::Debug for HttpTransport {
-    /// Without the credentials.
+    /// Omits the credentials.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("HttpTransport").field("address", &self.address).finish_non_exhaustive()
     }
 }
 
 impl HttpTransport {
-    /// The server that the configuration of `cluster` names. Nothing is sent yet.
+    /// Creates a transport for the cluster's configured server, without connecting.
     ///
     /// # Errors
-    /// `Refused` when the URL or the token's file cannot be used, or the token would travel in the clear.
+    /// Returns `Refused` if the URL or the token file is invalid, or if the token would be sent unencrypted.
     pub fn new(cluster: &Cluster) -> PortResult<Self> {
         let refused = |key: &str, why: String| PortError::Refused { what: SERVER.to_owned(), why: format!("{key}: {why}") };
         let wrong = |why: String| refused("prometheus_url", why);
-        // The text may hold a password: it is never repeated.
-        let mut url = reqwest::Url::parse(cluster.prometheus_url.trim()).map_err(|error| wrong(format!("it is no URL ({error})")))?;
+        // Errors never quote the URL, because it may contain a password.
+        let mut url = reqwest::Url::parse(cluster.prometheus_url.trim()).map_err(|error| wrong(format!("invalid URL ({error})")))?;
         if !matches!(url.scheme(), "http" | "https") || !url.has_host() {
             return Err(wrong("it must begin with http:// or https:// and name a host".to_owned()));
         }
@@ -46,20 +43,20 @@ impl HttpTransport {
             return Err(wrong("it must end with the server's path, without `?` and `#`".to_owned()));
         }
         let user = (!url.username().is_empty()).then(|| (decoded(url.username()), url.password().map(decoded)));
-        // Both can fail for URLs without a host alone.
+        // Both calls fail only for URLs without a host.
         _ = url.set_username("");
         _ = url.set_password(None);
-        let here = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
+        let is_local = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
         let token = match cluster.prometheus_token_file.as_str() {
             "" => None,
             _ if user.is_some() => {
-                return Err(wrong("it names a user, and prometheus_token_file a token: only one can be sent".to_owned()));
+                return Err(wrong("it contains a user name, but prometheus_token_file is also set: only one can be sent".to_owned()));
             }
-            _ if url.scheme() != "https" && !here => return Err(wrong("a token is not sent in the clear; use https".to_owned())),
+            _ if url.scheme() != "https" && !is_local => return Err(wrong("refusing to send the token unencrypted; use https".to_owned())),
             file => Some(TokenFile::open(file).map_err(|error| refused("prometheus_token_file", error.to_string()))?),
         };
-        let mut builder = reqwest::Client::builder().connect_timeout(CONNECT).timeout(DEADLINE).redirect(reqwest::redirect::Policy::none());
-        if here {
+        let mut builder = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT).timeout(DEADLINE).redirect(reqwest::redirect::Policy::none());
+        if is_local {
             builder = builder.no_proxy();
         }
         let http = builder.build().map_err(|error| wrong(error.to_string()))?;
@@ -79,8 +76,8 @@ impl Transport for HttpTransport {
         let mut response = request.send().await.map_err(failed)?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(failed)? {
-            if body.len() + chunk.len() > ANSWER_BYTES_MAX {
-                let why = format!("the answer is longer than {} MiB", ANSWER_BYTES_MAX >> 20);
+            if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
+                let why = format!("the response is longer than {} MiB", RESPONSE_BYTES_MAX >> 20);
                 return Err(PortError::Refused { what: SERVER.to_owned(), why });
             }
             body.extend_from_slice(&chunk);
@@ -94,13 +91,13 @@ fn failed(error: reqwest::Error) -> PortError {
     if error.is_timeout() && !error.is_connect() {
         return PortError::Timeout { what };
     }
-    // The query is in the URL, which says nothing of the cause.
+    // The URL contains the whole query and does not help to explain the error.
     let error = error.without_url();
     let why = std::error::Error::source(&error).map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
     PortError::Unavailable { what, why }
 }
 
-/// Text of a URL with its escapes resolved; as it is when they make no text.
+/// Percent-decodes the text. Returns it unchanged if the result is not valid UTF-8.
 fn decoded(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

@@ -1,24 +1,23 @@
-//! The table of queries: what exporters and proxies expose, as the measures that detection understands.
+//! Defines the queries that turn the metrics of exporters and proxies into the measures that detection uses.
 //!
-//! A query aggregates on the server: to one series per container, or for requests per pod, class of status, callee and bucket. So pairs of
-//! Prometheus servers, kubelets that are scraped twice and exporters with several replicas count once. `signals` reads the labels that are left.
+//! Queries aggregate on the server, to one series per container or, for requests, per pod, status class, callee and bucket. This removes duplicates from Prometheus pairs, kubelets that are scraped twice, and replicated exporters. `signals` reads the remaining labels.
 
 /// How the series of a measure are read.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Gauge,
-    /// Cumulative buckets, told apart by `le`.
+    /// Cumulative buckets with their bound in the label `le`.
     Histogram,
-    /// Samples as they were scraped: detection reads them as it does those of remote write.
+    /// Raw samples, which detection reads like those from remote write.
     Sample,
 }
 
-/// One measure, and where it is read from.
+/// A metric for detection and the query that produces it.
 #[derive(Clone, Debug)]
 pub(super) struct Measure {
-    /// The series without which there is nothing to ask for. Its scrape interval is that of the measure.
+    /// The series that the query requires. Its scrape interval is the interval of the measure.
     pub source: &'static str,
-    /// The name that detection knows.
+    /// The metric name that detection uses.
     pub name: &'static str,
     pub unit: &'static str,
     pub kind: Kind,
@@ -26,30 +25,30 @@ pub(super) struct Measure {
 }
 
 impl Measure {
-    /// The query for points that are `interval_ms` apart, on series that `matchers` choose.
+    /// Returns the query for points that are `interval_ms` apart, restricted by `matchers`.
     pub fn query(&self, interval_ms: i64, matchers: &str) -> String {
-        chosen(&self.query, matchers)
+        with_matchers(&self.query, matchers)
             .replace("$window", &format!("{}s", 4 * interval_ms / 1_000))
             .replace("$fresh", &format!("{}ms", interval_ms * 3 / 2))
     }
 }
 
-/// A query of the table on the series that `matchers` choose. Each of its selectors has braces, and nothing else has.
-pub(super) fn chosen(query: &str, matchers: &str) -> String {
+/// Adds `matchers` to every selector. Every selector in `query` must have braces, and nothing else may.
+pub(super) fn with_matchers(query: &str, matchers: &str) -> String {
     if matchers.is_empty() { query.to_owned() } else { query.replace('{', &format!("{{{matchers}, ")) }
 }
 
-/// What names a container in the series of kube-state-metrics. Where `honor_labels` is off, its own labels have the prefix.
+/// The labels that identify a container in kube-state-metrics. They have the prefix `exported_` if `honor_labels` is off.
 const CONTAINER: &str = "namespace, pod, container, exported_namespace, exported_pod, exported_container";
-/// Containers alone: cAdvisor also has series for whole pods and for the container that holds a pod's network.
+/// Excludes cAdvisor's series for whole pods and for the pause container.
 const CONTAINERS: &str = r#"{container!="", container!="POD"}"#;
 
-/// A series whose samples are read as they are. Pairs of servers count once.
+/// Returns a measure for the raw samples of a series, deduplicated across Prometheus replicas.
 pub(super) fn sampled(source: &'static str) -> Measure {
     Measure { source, name: source, unit: "", kind: Kind::Sample, query: format!("max without (prometheus_replica) ({source}{{}})") }
 }
 
-/// Every measure. Of several that count the same requests of a pod, the first is taken: an application's own before a proxy's.
+/// Returns all measures. If several count the same requests of a pod, the first one wins, so application metrics come before proxy metrics.
 pub(super) fn measures() -> Vec<Measure> {
     let gauge = |source, name, unit, query| Measure { source, name, unit, kind: Kind::Gauge, query };
     let deployment = |metric: &str| format!("max by (namespace, exported_namespace, deployment) ({metric}{{}})");
@@ -67,7 +66,7 @@ pub(super) fn measures() -> Vec<Measure> {
             "container_memory_working_set_bytes",
             "container.memory.working_set",
             "By",
-            // cAdvisor dates its samples itself, so Prometheus does not notice when a container is gone.
+            // cAdvisor sets its own timestamps, so Prometheus does not mark the series of a removed container as stale.
             format!("max by (namespace, pod, container, node) (last_over_time(container_memory_working_set_bytes{CONTAINERS}[$fresh]))"),
         ),
         gauge(
@@ -96,7 +95,7 @@ fn of_containers(selector: &str) -> String {
     format!("max by ({CONTAINER}) ({selector})")
 }
 
-/// Restarts, with the reason where a container was ended because it ran out of memory.
+/// Returns the query for restarts, with a reason label on OOM-killed containers.
 fn restarts() -> String {
     let restarts = of_containers("kube_pod_container_status_restarts_total{}");
     let killed = of_containers(r#"kube_pod_container_status_last_terminated_reason{reason="OOMKilled"}"#);
@@ -106,7 +105,7 @@ fn restarts() -> String {
     )
 }
 
-/// Whether containers are ready, with the reason where one waits because it crashes again and again.
+/// Returns the query for readiness, with a reason label on containers in a crash loop.
 fn ready() -> String {
     let looping = of_containers(r#"kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}"#);
     format!(
@@ -116,53 +115,53 @@ fn ready() -> String {
     )
 }
 
-/// A volume, with each pod that uses it: the kubelet names the claim alone.
+/// Joins a volume metric with the pods that use the volume, because the kubelet reports only the claim.
 fn volume(metric: &str) -> String {
     let used =
-        copied("kube_pod_spec_volumes_persistentvolumeclaims_info{}", &[("namespace", "exported_namespace"), ("pod", "exported_pod")]);
+        copy_labels("kube_pod_spec_volumes_persistentvolumeclaims_info{}", &[("namespace", "exported_namespace"), ("pod", "exported_pod")]);
     format!(
         "max by (namespace, persistentvolumeclaim) ({metric}{{}}) * on (namespace, persistentvolumeclaim) group_right () \
          max by (namespace, persistentvolumeclaim, pod) ({used})"
     )
 }
 
-/// `query` with labels set from others, (to, from), where those are not empty.
-fn copied(query: &str, labels: &[(&str, &str)]) -> String {
+/// Copies the non-empty labels in `labels`, given as (to, from).
+fn copy_labels(query: &str, labels: &[(&str, &str)]) -> String {
     labels.iter().fold(query.to_owned(), |query, (to, from)| format!(r#"label_replace({query}, "{to}", "$1", "{from}", "(.+)")"#))
 }
 
-/// A histogram of requests, and which of its labels say what.
-struct Requests {
-    /// Without `_bucket`.
+/// Describes a histogram of request durations and its labels.
+struct RequestHistogram {
+    /// The metric name without `_bucket`.
     family: &'static str,
     source: &'static str,
     unit: &'static str,
     matchers: &'static str,
-    /// Labels that may hold the status; the first digit is taken.
+    /// Labels that may contain the status. Only the first digit is used.
     statuses: &'static [&'static str],
-    /// Labels set from others, (to, from), in this order.
+    /// Labels to copy, as (to, from), in this order.
     copies: &'static [(&'static str, &'static str)],
-    /// The series' own labels that are kept until the others are set.
+    /// The labels that the inner aggregation keeps, before the copies are made.
     kept: &'static str,
 }
 
-impl Requests {
+impl RequestHistogram {
     fn measure(&self, name: &'static str, by: &str) -> Measure {
         let Self { family, matchers, kept, .. } = self;
         let sum = format!("sum by ({kept}, le) (max without (prometheus_replica) ({family}_bucket{{{matchers}}}))");
-        let query = format!("sum by ({by}, class, le) ({})", copied(&with_class(sum, self.statuses), self.copies));
+        let query = format!("sum by ({by}, class, le) ({})", copy_labels(&with_class(sum, self.statuses), self.copies));
         Measure { source: self.source, name, unit: self.unit, kind: Kind::Histogram, query }
     }
 }
 
-/// `class` is the first digit of the status: one series for each status would be many, and only failures are told apart.
+/// Sets `class` to the first digit of the status. This reduces the number of series and is enough to recognize failures.
 fn with_class(query: String, statuses: &[&str]) -> String {
     statuses.iter().fold(query, |query, status| format!(r#"label_replace({query}, "class", "$1", "{status}", "([1-5]).*")"#))
 }
 
-/// Requests that pods have served, as they or the proxies beside them count them.
+/// Returns the measures for incoming requests, counted by the pods or their sidecar proxies.
 fn requests_served() -> Vec<Measure> {
-    let own = |family, source, unit, statuses, kept| Requests { family, source, unit, matchers: r#"pod!="""#, statuses, copies: &[], kept };
+    let own = |family, source, unit, statuses, kept| RequestHistogram { family, source, unit, matchers: r#"pod!="""#, statuses, copies: &[], kept };
     let all = [
         own(
             "http_server_request_duration_seconds",
@@ -187,7 +186,7 @@ fn requests_served() -> Vec<Measure> {
             "namespace, pod, code, status, status_code",
         ),
         own("coredns_dns_request_duration_seconds", "coredns_dns_request_duration_seconds_count", "s", &[], "namespace, pod"),
-        Requests {
+        RequestHistogram {
             family: "istio_request_duration_milliseconds",
             source: "istio_request_duration_milliseconds_count",
             unit: "ms",
@@ -196,7 +195,7 @@ fn requests_served() -> Vec<Measure> {
             copies: &[],
             kept: "namespace, pod, response_code",
         },
-        Requests {
+        RequestHistogram {
             family: "response_latency_ms",
             source: "response_latency_ms_count",
             unit: "ms",
@@ -209,20 +208,20 @@ fn requests_served() -> Vec<Measure> {
     all.iter().map(|requests| requests.measure("http.server.request.duration", "namespace, pod")).collect()
 }
 
-/// Requests that pods have sent to others, as proxies and ingress controllers count them.
+/// Returns the measures for outgoing requests, counted by proxies and ingress controllers.
 fn calls_made() -> Vec<Measure> {
     let all = [
-        Requests {
+        RequestHistogram {
             family: "istio_request_duration_milliseconds",
             source: "istio_request_duration_milliseconds_count",
             unit: "ms",
-            // Calls out of the mesh, and to nothing, have no service.
+            // Calls to external or unknown destinations have no service.
             matchers: r#"reporter="source", pod!="", destination_service_namespace!~"|unknown""#,
             statuses: &["response_code"],
             copies: &[("peer", "destination_service_name"), ("peer_namespace", "destination_service_namespace")],
             kept: "namespace, pod, response_code, destination_service_name, destination_service_namespace",
         },
-        Requests {
+        RequestHistogram {
             family: "response_latency_ms",
             source: "response_latency_ms_count",
             unit: "ms",
@@ -231,7 +230,7 @@ fn calls_made() -> Vec<Measure> {
             copies: &[("peer", "dst_service"), ("peer_namespace", "dst_namespace")],
             kept: "namespace, pod, status_code, dst_service, dst_namespace",
         },
-        Requests {
+        RequestHistogram {
             family: "nginx_ingress_controller_request_duration_seconds",
             source: "nginx_ingress_controller_request_duration_seconds_count",
             unit: "s",
@@ -254,10 +253,9 @@ fn calls_made() -> Vec<Measure> {
     measures
 }
 
-/// Traefik names what an Ingress leads to `NAMESPACE-SERVICE-PORT@kubernetes`, where dashes part the names and are in them. The Service is the
-/// one whose names read so; where two do, neither is taken. The port may be a name of two words, such as `http-web`.
+/// Traefik names an Ingress backend `NAMESPACE-SERVICE-PORT@kubernetes`, and the names may contain dashes themselves. The query matches this against the known Services and drops ambiguous matches. The port may be a two-word name such as `http-web`.
 ///
-/// Of an `IngressRoute`, only routes with several Services name them, in the same way. Others end with a hash.
+/// An `IngressRoute` uses the same form only for routes with several Services. Other routes end with a hash.
 fn traefik() -> Measure {
     let family = r#"traefik_service_request_duration_seconds_bucket{protocol!="websocket", pod!=""}"#;
     let calls = format!("sum by (namespace, pod, code, service, exported_service, le) (max without (prometheus_replica) ({family}))");
@@ -266,7 +264,7 @@ fn traefik() -> Measure {
         [("peer", "service"), ("peer", "exported_service"), ("peer_namespace", "namespace"), ("peer_namespace", "exported_namespace")];
     let services = format!(
         r#"max by (route, peer, peer_namespace) (label_join({}, "route", "-", "peer_namespace", "peer"))"#,
-        copied("kube_service_info{}", &names)
+        copy_labels("kube_service_info{}", &names)
     );
     let services = format!("({services} and on (route) (count by (route) ({services}) == 1))");
     let routed = |port: &str| {

@@ -1,6 +1,6 @@
-//! Reads the Prometheus that a cluster has already, and publishes what detection understands of it.
+//! Reads a cluster's existing Prometheus server and publishes the metrics that detection uses.
 //!
-//! Thanos, Mimir and VictoriaMetrics answer the same API. Series that are missing or stale stay missing: nothing here makes a zero of them.
+//! Thanos, Mimir and VictoriaMetrics serve the same API. Missing or stale series are never reported as zero.
 
 mod answer;
 mod follow;

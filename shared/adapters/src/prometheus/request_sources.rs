@@ -1,15 +1,14 @@
-//! Which series tells the requests of each pod.
+//! Selects one source series for the requests of each pod.
 
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Pods whose series is remembered, at most.
+/// The maximum number of tracked pods.
 const PODS_MAX: usize = 50_000;
-/// After this long without a point of its series, a pod may be told by another.
-const FORGOTTEN_MS: i64 = 600_000;
+/// A pod may switch to another source after this long without a point from its current one.
+const STALE_AFTER_MS: i64 = 600_000;
 
-/// A pod behind a proxy has its requests counted twice. One of the two series tells them, and keeps telling them: in turns, each would look like
-/// a counter that fell.
+/// The requests of a pod behind a proxy appear in two series. The choice between them must be stable, because switching would look like a counter reset.
 #[derive(Debug, Default)]
 pub(super) struct RequestSources {
     /// By namespace, pod and measure.
@@ -17,18 +16,18 @@ pub(super) struct RequestSources {
 }
 
 impl RequestSources {
-    /// Whether `source` tells this measure of a pod; the first that asks does.
-    pub fn is_taken_from(&mut self, source: &'static str, namespace: &str, pod: &str, name: &'static str, at: Timestamp) -> bool {
+    /// Returns whether `source` is selected for this measure of the pod. The first source seen is selected.
+    pub fn select(&mut self, source: &'static str, namespace: &str, pod: &str, name: &'static str, at: Timestamp) -> bool {
         let key = (namespace.to_owned(), pod.to_owned(), name);
         if let Some((known, last)) = self.known.get_mut(&key) {
-            if *known != source && at.since_ms(*last) < FORGOTTEN_MS {
+            if *known != source && at.since_ms(*last) < STALE_AFTER_MS {
                 return false;
             }
             (*known, *last) = (source, at.max(*last));
             return true;
         }
         if self.known.len() >= PODS_MAX {
-            self.known.retain(|_, (_, last)| at.since_ms(*last) < FORGOTTEN_MS);
+            self.known.retain(|_, (_, last)| at.since_ms(*last) < STALE_AFTER_MS);
         }
         let has_room = self.known.len() < PODS_MAX;
         if has_room {
@@ -43,10 +42,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_is_told_by_one_series_until_that_falls_silent() {
+    fn keeps_source_until_it_goes_stale() {
         let mut sources = RequestSources::default();
         let mut ask =
-            |source, at_s: i64| sources.is_taken_from(source, "shop", "cart-1", "http.server.request.duration", Timestamp(at_s * 1_000));
+            |source, at_s: i64| sources.select(source, "shop", "cart-1", "http.server.request.duration", Timestamp(at_s * 1_000));
         assert!(ask("app", 0));
         assert!(!ask("proxy", 0));
         assert!(ask("app", 30));

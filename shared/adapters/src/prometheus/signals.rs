@@ -1,4 +1,4 @@
-//! Series of the table as signals, as if a collector had sent them.
+//! Converts query results to the signals that a collector would send.
 
 use super::answer::Series;
 use super::histogram::histogram;
@@ -9,22 +9,21 @@ use picket_core::signal::{MetricPoint, MetricValue, Resource};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Attributes of the sender, by the label that holds them.
-const OF_SENDER: [(&str, &str); 4] = [
+/// Maps labels to resource attributes.
+const RESOURCE_ATTRIBUTES: [(&str, &str); 4] = [
     ("container", "k8s.container.name"),
     ("deployment", "k8s.deployment.name"),
     ("last_terminated_reason", "k8s.container.status.last_terminated_reason"),
     ("waiting_reason", "k8s.container.status.waiting_reason"),
 ];
 
-/// Turns answers into points.
-pub(super) struct Reader<'a> {
+pub(super) struct PointConverter<'a> {
     pub cluster: &'a ClusterName,
     pub sources: &'a mut RequestSources,
 }
 
-impl Reader<'_> {
-    /// The points of a measure. A value that is no number is missing.
+impl PointConverter<'_> {
+    /// Returns the points of a measure. Skips values that are not finite.
     pub fn points(&mut self, measure: &Measure, series: Vec<Series>) -> Vec<MetricPoint> {
         match measure.kind {
             Kind::Gauge => series.into_iter().flat_map(|one| self.gauges(measure, &one)).collect(),
@@ -33,7 +32,7 @@ impl Reader<'_> {
         }
     }
 
-    /// As the gateway publishes what remote write brings.
+    /// Produces the same points as the gateway does for remote write.
     fn samples(&self, measure: &Measure, series: Series) -> Vec<MetricPoint> {
         let Series { mut labels, points } = series;
         let namespace = labels.get("exported_namespace").or_else(|| labels.get("namespace")).cloned().unwrap_or_default();
@@ -73,7 +72,7 @@ impl Reader<'_> {
             let (namespace, pod) = (template.resource.service.namespace.clone(), template.resource.pod.clone().unwrap_or_default());
             for (at, buckets) in buckets {
                 let Some(value) = histogram(buckets) else { continue };
-                if self.sources.is_taken_from(measure.source, &namespace, &pod, measure.name, at) {
+                if self.sources.select(measure.source, &namespace, &pod, measure.name, at) {
                     all.push(MetricPoint { at, value, ..template.clone() });
                 }
             }
@@ -81,10 +80,10 @@ impl Reader<'_> {
         all
     }
 
-    /// A point without its time and value; `None` where the labels name neither a workload nor a pod.
+    /// Returns a point with a placeholder time and value, or `None` if the labels name neither a workload nor a pod.
     fn template(&self, measure: &Measure, labels: &BTreeMap<String, String>) -> Option<MetricPoint> {
         let label = |name: &str| labels.get(name).filter(|text| !text.is_empty()).cloned();
-        // What an exporter says of others comes with this prefix where Prometheus has labels of the same name for the exporter itself.
+        // Prometheus adds this prefix to a label of the measured object if the exporter has a label with the same name.
         let exported = |name: &str| label(&format!("exported_{name}")).or_else(|| label(name));
         let namespace = exported("namespace").unwrap_or_default();
         let mut attributes = BTreeMap::new();
@@ -96,9 +95,9 @@ impl Reader<'_> {
             _ => peer,
         });
         insert("peer.service", peer);
-        // Another series has other buckets: its counts are never compared with those of this one.
+        // Each source has its own buckets. This attribute prevents comparisons of counts between sources.
         insert("prometheus.metric", (measure.kind == Kind::Histogram).then(|| measure.source.to_owned()));
-        let of_sender = OF_SENDER.iter().filter_map(|(from, to)| Some(((*to).to_owned(), exported(from)?))).collect();
+        let of_sender = RESOURCE_ATTRIBUTES.iter().filter_map(|(from, to)| Some(((*to).to_owned(), exported(from)?))).collect();
         let service = ServiceId { cluster: self.cluster.clone(), namespace, name: label("deployment").unwrap_or_default() };
         let resource = Resource { service, pod: exported("pod"), node: label("node"), version: None, attributes: of_sender };
         if resource.service.name.is_empty() && resource.pod.is_none() {

@@ -1,40 +1,39 @@
-//! Finds out which measures of the table a server has, and how far apart their points are.
+//! Discovers which measures a server provides, and their scrape intervals.
 
-use super::measures::{Measure, chosen, measures, sampled};
+use super::measures::{Measure, with_matchers, measures, sampled};
 use super::server::{Prometheus, SERVER, Transport};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// What exporters are added, and intervals changed, is seen after so long.
+/// The lifetime of a survey. New exporters and changed intervals are noticed after this time.
 const VALID_MS: i64 = 600_000;
-/// The same while some series are too young to tell their interval.
+/// The lifetime of a survey while some series are too new to determine their interval.
 const YOUNG_VALID_MS: i64 = 120_000;
-/// The interval of series that are too young to tell: what kube-prometheus-stack sets.
+/// The interval assumed for new series. It is the default of kube-prometheus-stack.
 const INTERVAL_DEFAULT_MS: i64 = 30_000;
-/// Intervals that are read. One between two of them is read at the longer: no sample is taken for two.
+/// The supported intervals. Others are rounded up, so that no sample is read twice.
 const INTERVALS_S: [f64; 8] = [5.0, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0, 300.0];
-/// How many names of clusters an error gives.
+/// The maximum number of cluster names in an error message.
 const CLUSTERS_NAMED: usize = 5;
 
-/// A measure that the server has.
 #[derive(Clone, Debug)]
-pub(super) struct Present {
+pub(super) struct AvailableMeasure {
     pub measure: Measure,
     pub interval_ms: i64,
-    /// Its query did not work since the survey.
+    /// Whether the query has failed since the survey.
     pub has_failed: bool,
 }
 
-/// What a server has.
+/// The measures that a server provides.
 #[derive(Debug)]
 pub(super) struct Survey {
-    pub present: Vec<Present>,
+    pub present: Vec<AvailableMeasure>,
     pub valid_until: Timestamp,
 }
 
 impl Survey {
-    /// Asks once for each series of the table, and for each of `samples`.
+    /// Sends one query for each source series of the measures and for each of `samples`.
     pub async fn new<T: Transport>(server: &Prometheus<T>, matchers: &str, samples: &[&'static str], at: Timestamp) -> PortResult<Self> {
         require_one_cluster(server, matchers, at).await?;
         let mut intervals: BTreeMap<&str, Option<i64>> = BTreeMap::new();
@@ -45,7 +44,7 @@ impl Survey {
             if intervals.contains_key(measure.source) {
                 continue;
             }
-            let per_window = match server.at(&chosen(&per_window(measure.source), matchers), Some(at)).await {
+            let per_window = match server.at(&with_matchers(&per_window(measure.source), matchers), Some(at)).await {
                 Ok(answer) => answer.first().and_then(|series| series.points.first()).map(|(_, count)| *count),
                 Err(error @ PortError::Refused { .. }) => {
                     refused.get_or_insert(error);
@@ -60,7 +59,7 @@ impl Survey {
         }
         let found = |measure: Measure| {
             let interval_ms = intervals.get(measure.source).copied().flatten()?;
-            Some(Present { measure, interval_ms, has_failed: false })
+            Some(AvailableMeasure { measure, interval_ms, has_failed: false })
         };
         let present: Vec<_> = table.into_iter().filter_map(found).collect();
         if present.is_empty() {
@@ -71,7 +70,7 @@ impl Survey {
     }
 }
 
-/// How many samples of a series come in five minutes: of the slowest tenth of those that were there all the time. 0 when all are younger.
+/// Returns a query for the number of samples in five minutes: the 10th percentile among the series that existed throughout, or 0 if all are newer.
 fn per_window(source: &str) -> String {
     format!("quantile(0.1, count_over_time({source}{{}}[5m]) and {source}{{}} offset 5m) or 0 * count({source}{{}})")
 }
@@ -80,15 +79,15 @@ fn interval_ms(per_window: f64) -> i64 {
     if per_window < 1.0 {
         return INTERVAL_DEFAULT_MS;
     }
-    // One sample more or less in the window is chance.
+    // The tolerance allows for one sample more or less in the window.
     let least_s = 0.9 * 300.0 / per_window;
     let interval_s = INTERVALS_S.into_iter().find(|interval_s| *interval_s >= least_s).unwrap_or(300.0);
     (interval_s * 1_000.0) as i64
 }
 
-/// Servers that hold several clusters tell them apart by this label. Two workloads of one name must not become one.
+/// Fails if the label `cluster` has several values, because workloads with the same name in different clusters would be merged.
 async fn require_one_cluster<T: Transport>(server: &Prometheus<T>, matchers: &str, at: Timestamp) -> PortResult<()> {
-    let answer = server.at(&chosen("count by (cluster) (kube_node_info{})", matchers), Some(at)).await?;
+    let answer = server.at(&with_matchers("count by (cluster) (kube_node_info{})", matchers), Some(at)).await?;
     if answer.len() < 2 {
         return Ok(());
     }
@@ -108,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_interval_is_one_that_no_sample_falls_into_twice() {
+    fn rounds_interval_up() {
         for (per_window, interval_s) in
             [(20.0, 15), (21.0, 15), (10.0, 30), (9.0, 30), (7.5, 60), (5.0, 60), (150.0, 5), (1.0, 300), (0.0, 30)]
         {

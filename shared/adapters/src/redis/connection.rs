@@ -1,4 +1,4 @@
-//! One connection, made when it is needed and thrown away when it fails.
+//! A connection that is opened on demand and discarded after a failure.
 
 use crate::outer_lock::Access;
 use ::redis::aio::MultiplexedConnection;
@@ -7,7 +7,7 @@ use picket_core::ports::PortError;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// Why no client could be made.
+/// An error from creating the client.
 #[derive(Debug, thiserror::Error)]
 #[error("orchestration.distributed_locks.redis: {why}")]
 pub struct RedisError {
@@ -16,7 +16,7 @@ pub struct RedisError {
 
 pub(super) struct Connection {
     client: Client,
-    /// `host:port`, for messages: the address itself may carry a password.
+    /// `host:port`. Messages use this instead of the URL, which may contain a password.
     name: String,
     open: Mutex<Option<MultiplexedConnection>>,
     timeout: Duration,
@@ -52,19 +52,19 @@ impl Connection {
         &self.name
     }
 
-    /// Runs a command that may be run twice.
+    /// Runs a command, which must be idempotent.
     pub(super) async fn call(&self, command: &Cmd) -> Result<i64, PortError> {
-        if let Ok(answer) = tokio::time::timeout(self.timeout, self.attempts(command)).await {
+        if let Ok(answer) = tokio::time::timeout(self.timeout, self.call_with_retry(command)).await {
             answer.map_err(|error| self.error(&error))
         } else {
-            // It may hang for good: the next call makes a new one.
+            // The connection may hang permanently, so the next call opens a new one.
             *self.open.lock().await = None;
             Err(PortError::Timeout { what: format!("redis at {}", self.name) })
         }
     }
 
-    /// A connection that was left open may have died since: that alone is tried again, on a new one.
-    async fn attempts(&self, command: &Cmd) -> ::redis::RedisResult<i64> {
+    /// Retries once on a new connection, but only if a reused connection fails with an I/O error.
+    async fn call_with_retry(&self, command: &Cmd) -> ::redis::RedisResult<i64> {
         let was_open = self.open.lock().await.is_some();
         match self.attempt(command).await {
             Err(error) if was_open && error.is_io_error() => self.attempt(command).await,
@@ -86,7 +86,7 @@ impl Connection {
         if let Some(connection) = &*open {
             return Ok(connection.clone());
         }
-        // The deadline is that of the whole call.
+        // `call` applies one timeout to the whole operation.
         let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
         let connection = self.client.get_multiplexed_async_connection_with_config(&config).await?;
         *open = Some(connection.clone());

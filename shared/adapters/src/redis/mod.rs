@@ -8,6 +8,6 @@ mod tests;
 pub use connection::RedisError;
 pub use lock::RedisLock;
 
-/// What is weaker about this lock than about etcd's; said when a role starts with it.
-pub const WEAKER_PROMISE: &str = "the outer lock on Redis promises less than etcd's: one server, replicated without waiting, so after a failover or \
-    a restart without its data two holders may have the same lock; safety still rests on the raft ledger alone";
+/// The warning that a role logs when it starts with this lock.
+pub const WEAK_GUARANTEE_WARNING: &str = "the outer lock on Redis gives weaker guarantees than etcd: it uses one server with asynchronous replication, so after a failover or \
+    a restart without its data two holders may have the same lock; safety still depends only on the Raft ledger";

@@ -1,7 +1,7 @@
-//! Against Debian's redis-server.
+//! Tests the lock against Debian's redis-server.
 
 use super::RedisLock;
-use crate::outer_lock::conformance::{LockBench, outer_lock};
+use crate::outer_lock::conformance::{LockFixture, outer_lock};
 use crate::outer_lock::server_child::{ServerChild, ServerProgram};
 use crate::outer_lock::test_pki::TestPki;
 use crate::outer_lock::{Access, LockSettings, scope_key};
@@ -43,10 +43,9 @@ async fn server() -> ServerChild {
     ServerChild::start(&REDIS, &[], async |ports| command(ports[0], &["PING"]).await.is_ok()).await
 }
 
-/// The server of a suite.
-struct Bench(ServerChild);
+struct Fixture(ServerChild);
 
-impl LockBench for Bench {
+impl LockFixture for Fixture {
     type Lock = RedisLock;
 
     fn ttl_ms(&self) -> u64 {
@@ -68,11 +67,11 @@ impl LockBench for Bench {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conforms() {
-    outer_lock(&mut Bench(server().await)).await;
+    outer_lock(&mut Fixture(server().await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_automation_that_sets_the_key_excludes_picket_and_is_excluded() {
+async fn is_exclusive_with_other_clients() {
     let server = server().await;
     let (lock, scope) = (self::lock(server.port(0), &Access::default()), Scope::Cluster("east".into()));
     let key = scope_key("picket/locks", &scope);
@@ -85,16 +84,16 @@ async fn other_automation_that_sets_the_key_excludes_picket_and_is_excluded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_connection_is_made_again_and_a_dead_server_is_said() {
+async fn reconnects_and_reports_dead_server() {
     let mut server = server().await;
     let (lock, scope) = (self::lock(server.port(0), &Access::default()), Scope::Cluster("east".into()));
     lock.acquire(&scope, "a", 60_000).await.unwrap().expect("free");
-    // The connection is cut, not the server: the next call goes through on a new one.
+    // Only the connection is killed, so the next call succeeds on a new one.
     command(server.port(0), &["CLIENT", "KILL", "TYPE", "normal"]).await.unwrap();
     assert!(lock.renew(&scope, "a", 60_000).await.unwrap());
     server.kill();
     assert!(matches!(lock.renew(&scope, "a", 60_000).await, Err(PortError::Unavailable { .. })));
-    assert!(lock.remaining_ms(&scope, "a") > 0, "its time is not up");
+    assert!(lock.remaining_ms(&scope, "a") > 0, "the lock has not expired yet");
     drop(server);
 }
 
@@ -131,11 +130,11 @@ async fn an_account_and_tls_are_used() {
     let wrong = Some((String::new(), "guess".to_owned()));
     let wrong = secure(server.port(0), wrong, identity_pem.clone()).acquire(&scope, "b", 60_000).await;
     assert!(matches!(wrong, Err(PortError::Refused { .. })), "{wrong:?}");
-    assert!(secure(server.port(0), account.clone(), None).acquire(&scope, "b", 60_000).await.is_err(), "no certificate, no answer");
+    assert!(secure(server.port(0), account.clone(), None).acquire(&scope, "b", 60_000).await.is_err(), "a client certificate is required");
 }
 
 #[test]
-fn what_cannot_be_used_is_said_before_the_first_call() {
+fn rejects_invalid_settings() {
     assert!(RedisLock::new("nonsense", &Access::default(), settings()).is_err());
     let access = Access { ca_pem: Some(b"x".to_vec()), ..Access::default() };
     let error = RedisLock::new("redis://127.0.0.1:1/0", &access, settings()).unwrap_err();

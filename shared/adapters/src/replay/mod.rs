@@ -1,4 +1,4 @@
-//! Recorded telemetry (NAB, PetShop, stored OTLP) as OTLP requests, played to a gateway at the pace of a run clock.
+//! Replays recorded telemetry (NAB, PetShop, stored OTLP) to a gateway as OTLP requests, at the pace of a run clock.
 
 mod nab;
 mod open;
@@ -10,7 +10,7 @@ mod stored;
 mod tests;
 
 pub use open::open;
-pub use play::{Played, Target, play};
+pub use play::{ReplayProgress, Target, play};
 pub use recording::{Frame, Point, Recording};
 pub use stored::StoredRequest;
 
@@ -22,43 +22,34 @@ pub enum ReplayError {
     /// A file cannot be read.
     #[error("{path}: {error}")]
     Io {
-        /// Which.
         path: PathBuf,
-        /// What the system said.
         error: std::io::Error,
     },
-    /// A line says no measurement.
+    /// A line cannot be parsed.
     #[error("{path}, line {line}: {why}")]
     Malformed {
-        /// Which file.
         path: PathBuf,
-        /// Which line, from 1.
+        /// Counted from 1.
         line: usize,
-        /// What is wrong.
         why: String,
     },
-    /// Nothing that is understood is there.
+    /// No file has a supported format.
     #[error(
         "{path} holds no recording: expected OTLP requests in JSON as the Collector's file exporter writes them, tables with the columns `timestamp` and `value`, or PetShop's `metrics.csv`, in a directory or packed as .tar.xz, .tar.gz or .tar"
     )]
     Unknown {
-        /// What was given.
         path: PathBuf,
     },
-    /// The archive cannot be unpacked.
     #[error("{path} cannot be unpacked by `tar`: {why} (Debian, Ubuntu: `apt-get install tar xz-utils`)")]
     Unpack {
-        /// Which archive.
         path: PathBuf,
-        /// What `tar` said.
+        /// The error output of `tar`.
         why: String,
     },
-    /// The gateway turned it away.
-    #[error("the gateway at {url} did not take the recording: {why}")]
+    /// The gateway rejected a request or stayed unavailable.
+    #[error("the gateway at {url} did not accept the recording: {why}")]
     Gateway {
-        /// Which gateway.
         url: String,
-        /// What it said.
         why: String,
     },
 }

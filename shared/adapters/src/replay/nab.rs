@@ -36,7 +36,7 @@ pub(super) fn points(path: &Path, table: &Table, columns: Columns) -> Result<Vec
         let (Some(at), Some(value)) = (row.cells.get(columns.at), row.cells.get(columns.value)) else {
             return Err(malformed("it has fewer cells than the header".to_owned()));
         };
-        let at = time(at.trim()).ok_or_else(|| malformed(format!("`{at}` is no time: write YYYY-MM-DD HH:MM:SS")))?;
+        let at = time(at.trim()).ok_or_else(|| malformed(format!("`{at}` is not a valid time: expected YYYY-MM-DD HH:MM:SS")))?;
         let value = table.number(value).map_err(malformed)?;
         let offset_ms = at - *first_ms.get_or_insert(at);
         points.push(Point {

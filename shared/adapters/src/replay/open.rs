@@ -43,7 +43,7 @@ pub fn open(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> 
         } else if root.is_file() {
             let header = table.rows.first().map(|row| row.cells.join(", ")).unwrap_or_default();
             let header: String = header.chars().take(HEADER_SHOWN).collect();
-            let why = format!("no header with the columns `timestamp` and `value`, and none of PetShop: it begins with `{header}`");
+            let why = format!("expected a header with the columns `timestamp` and `value`, or a PetShop header, but the file begins with `{header}`");
             return Err(ReplayError::Malformed { path: file, line: table.rows.first().map_or(1, |row| row.line), why });
         }
     }
@@ -52,7 +52,7 @@ pub fn open(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> 
         tables.insert(0, Recording::new("nab".to_owned(), series));
     }
     if !requests.is_empty() {
-        tables.push(Recording::of_requests("otlp".to_owned(), requests));
+        tables.push(Recording::from_requests("otlp".to_owned(), requests));
     }
     if tables.is_empty() { Err(ReplayError::Unknown { path: path.to_owned() }) } else { Ok(tables) }
 }

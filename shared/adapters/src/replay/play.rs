@@ -23,7 +23,7 @@ pub struct Target {
 
 /// Progress of a replay.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
-pub struct Played {
+pub struct ReplayProgress {
     /// Number of requests sent.
     pub moments: u64,
     /// Number of measurements, spans and log records sent.
@@ -43,9 +43,9 @@ pub async fn play(
     client: &reqwest::Client,
     clock: &RunClock,
     start: Timestamp,
-    mut progress: impl FnMut(Played),
-) -> Result<Played, ReplayError> {
-    let mut played = Played::default();
+    mut progress: impl FnMut(ReplayProgress),
+) -> Result<ReplayProgress, ReplayError> {
+    let mut played = ReplayProgress::default();
     for frame in recording.frames(start) {
         tokio::time::sleep(clock.wait_for(start.plus_ms(frame.offset_ms))).await;
         let signals = frame.signals;

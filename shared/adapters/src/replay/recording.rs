@@ -16,17 +16,11 @@ use std::collections::BTreeMap;
 pub struct Point {
     /// Time since the start of the recording, in milliseconds.
     pub offset_ms: i64,
-    /// Namespace of the service.
     pub namespace: String,
-    /// The measured service.
     pub service: String,
-    /// Name of the metric.
     pub metric: String,
-    /// Unit of the value.
     pub unit: &'static str,
-    /// Attributes of the measurement.
     pub attributes: BTreeMap<String, String>,
-    /// The measured value.
     pub value: f64,
 }
 
@@ -50,9 +44,8 @@ pub struct Frame {
     pub path: &'static str,
     /// Media type of the request.
     pub content_type: &'static str,
-    /// Body of the request.
     pub body: Vec<u8>,
-    /// Returns the number of measurements, spans and log records.
+    /// The number of measurements, spans and log records.
     pub signals: u64,
 }
 
@@ -66,7 +59,7 @@ impl Recording {
 
     /// Creates a recording from requests in any order.
     #[must_use]
-    pub fn of_requests(name: String, mut requests: Vec<StoredRequest>) -> Self {
+    pub fn from_requests(name: String, mut requests: Vec<StoredRequest>) -> Self {
         requests.sort_by_key(|request| request.at);
         Self { name, points: Vec::new(), requests }
     }
@@ -96,20 +89,20 @@ impl Recording {
 
     /// Returns the requests that a sender would make if the recording began at `start`, in order of time.
     pub fn frames(&self, start: Timestamp) -> impl Iterator<Item = Frame> + '_ {
-        let tables = self.points.chunk_by(|a, b| a.offset_ms == b.offset_ms).map(move |points| measured(points, start));
+        let tables = self.points.chunk_by(|a, b| a.offset_ms == b.offset_ms).map(move |points| metrics_frame(points, start));
         let begin = self.begin();
         let stored = self.requests.iter().map(move |request| Frame {
             offset_ms: request.at.since_ms(begin),
             path: request.path,
             content_type: "application/json",
-            body: request.moved(start.since_ms(begin)),
+            body: request.shifted(start.since_ms(begin)),
             signals: request.signals,
         });
         tables.chain(stored)
     }
 }
 
-fn measured(points: &[Point], start: Timestamp) -> Frame {
+fn metrics_frame(points: &[Point], start: Timestamp) -> Frame {
     let offset_ms = points[0].offset_ms;
     let at = start.plus_ms(offset_ms);
     let services = points.chunk_by(|a, b| (&a.namespace, &a.service) == (&b.namespace, &b.service));

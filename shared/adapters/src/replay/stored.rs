@@ -26,7 +26,7 @@ pub struct StoredRequest {
 
 impl StoredRequest {
     /// Returns the request with all timestamps shifted by `by_ms`.
-    pub(super) fn moved(&self, by_ms: i64) -> Vec<u8> {
+    pub(super) fn shifted(&self, by_ms: i64) -> Vec<u8> {
         let mut value: Value = serde_json::from_str(&self.json).unwrap_or_default();
         each_time(&mut value, &mut |_, nanos| {
             let by = by_ms.unsigned_abs().saturating_mul(NANOS_PER_MS);
@@ -51,7 +51,7 @@ pub(super) fn requests(path: &Path, text: &str) -> Result<Vec<StoredRequest>, Re
         let line = text[..text.len() - rest.len()].matches('\n').count() + 1;
         match documents.next() {
             None => return Ok(found),
-            Some(Ok(document)) => take(document, &mut found).map_err(|why| malformed((line, why)))?,
+            Some(Ok(document)) => collect_requests(document, &mut found).map_err(|why| malformed((line, why)))?,
             Some(Err(error)) => return Err(malformed(damaged_line(text).unwrap_or_else(|| (error.line(), error.to_string())))),
         }
     }
@@ -65,11 +65,11 @@ fn damaged_line(text: &str) -> Option<(usize, String)> {
     lines.find_map(|(index, line)| parse(line).err().map(|error| (index + 1, error.to_string())))
 }
 
-fn take(document: Value, found: &mut Vec<StoredRequest>) -> Result<(), String> {
+fn collect_requests(document: Value, found: &mut Vec<StoredRequest>) -> Result<(), String> {
     let mut fields = match document {
-        Value::Array(documents) => return documents.into_iter().try_for_each(|document| take(document, found)),
+        Value::Array(documents) => return documents.into_iter().try_for_each(|document| collect_requests(document, found)),
         Value::Object(fields) => fields,
-        _ => return Err("an OTLP request is an object".to_owned()),
+        _ => return Err("an OTLP request must be a JSON object".to_owned()),
     };
     let before = found.len();
     for (field, path) in KINDS {

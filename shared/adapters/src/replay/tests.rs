@@ -43,9 +43,8 @@ fn both_formats_are_found_and_read() {
     assert_eq!(ExportMetricsServiceRequest::decode(frames[0].body.as_slice()).unwrap().resource_metrics.len(), 2);
 }
 
-/// Earlier versions rejected each of these forms.
 #[test]
-fn a_table_reads_the_same_however_a_spreadsheet_saved_it() {
+fn reads_all_spreadsheet_formats() {
     let dir = tempfile::tempdir().unwrap();
     let points = |bytes: &[u8]| {
         let file = dir.path().join("queue.csv");
@@ -69,7 +68,7 @@ fn a_table_reads_the_same_however_a_spreadsheet_saved_it() {
         assert_eq!(points(&saved).unwrap(), expected, "{}", String::from_utf8_lossy(&saved));
     }
     for (bad, named) in
-        [("at,value\n1,2\n", "begins with `at, value`"), ("timestamp,value\n01/12/2026 09:00,7\n", "line 2: `01/12/2026 09:00` is no time")]
+        [("at,value\n1,2\n", "begins with `at, value`"), ("timestamp,value\n01/12/2026 09:00,7\n", "line 2: `01/12/2026 09:00` is not a valid time")]
     {
         let said = points(bad.as_bytes()).unwrap_err().to_string();
         assert!(said.contains(named), "{said}");
@@ -77,7 +76,7 @@ fn a_table_reads_the_same_however_a_spreadsheet_saved_it() {
 }
 
 #[test]
-fn an_archive_is_unpacked_and_rubbish_is_named() {
+fn unpacks_archive_and_reports_invalid_input() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "in/data/a/s.csv", NAB);
     let archive = dir.path().join("nab.tar");
@@ -105,7 +104,7 @@ fn an_archive_is_unpacked_and_rubbish_is_named() {
 }
 
 /// Returns a request in the format of the Collector's file exporter. It contains one gauge, `second` seconds after the first request.
-fn kept(second: u64, value: u64) -> String {
+fn exported_request(second: u64, value: u64) -> String {
     let point = format!(
         r#"{{"startTimeUnixNano":"1700000000000000000","timeUnixNano":"{}","asInt":"{value}"}}"#,
         (1_796_115_600 + second) * 1_000_000_000
@@ -118,7 +117,7 @@ fn kept(second: u64, value: u64) -> String {
 fn stored_requests_are_read_in_every_layout() {
     let dir = tempfile::tempdir().unwrap();
     let pretty = |text: &str| serde_json::to_string_pretty(&serde_json::from_str::<serde_json::Value>(text).unwrap()).unwrap();
-    let (first, second) = (kept(0, 7), kept(60, 8));
+    let (first, second) = (exported_request(0, 7), exported_request(60, 8));
     let wide: Vec<u8> = format!("\u{feff}{first}\r\n{second}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (name, text) in [
         ("a-line-each.jsonl", format!("{first}\n{second}\n").into_bytes()),
@@ -139,9 +138,9 @@ fn stored_requests_are_read_in_every_layout() {
 }
 
 #[test]
-fn a_damaged_line_is_named() {
+fn reports_damaged_line() {
     let dir = tempfile::tempdir().unwrap();
-    let whole = kept(0, 7);
+    let whole = exported_request(0, 7);
     let cut = &whole[..whole.len() - 9];
     for (text, damaged) in [
         (format!("{whole}\n{cut}\n{whole}\n"), 2),

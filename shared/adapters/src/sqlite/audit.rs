@@ -1,4 +1,4 @@
-//! One table of records. Triggers refuse what is no append; the hash chain tells of whoever went around them.
+//! Stores the records in one table. Triggers reject everything but appends, and the hash chain reveals changes that bypassed them.
 
 use picket_core::action::Digest;
 use picket_core::audit::{AuditEntry, AuditRecord, BrokenChain, genesis, verify};
@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// How long a writer waits for another process's write.
-const BUSY: Duration = Duration::from_secs(5);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The deadline of one call.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// Records read at once while verifying: bounds memory, not the log's length.
+/// The number of records per read during verification. It limits memory use, not the length of the log.
 const PAGE: usize = 1_024;
 
 /// WAL lets `picket audit verify` read while others write; `FULL` makes a commit survive loss of power.
@@ -43,16 +43,16 @@ pub struct SqliteAuditLog {
 }
 
 impl SqliteAuditLog {
-    /// Opens or creates the log, and checks that its last record is whole.
+    /// Opens or creates the log, and checks that its last record is intact.
     ///
     /// # Errors
-    /// `Unavailable` when the file cannot be opened, `Damaged` when its last record does not hash to what it says.
+    /// Returns `Unavailable` if the file cannot be opened, and `Damaged` if the last record does not match its hash.
     pub async fn open(path: impl Into<PathBuf>) -> PortResult<Self> {
         let path = Arc::new(path.into());
         let file = Arc::clone(&path);
         let connection = blocking(&path, move || {
             let connection = Connection::open(&*file).map_err(|error| unavailable(&file, &error))?;
-            connection.busy_timeout(BUSY).and_then(|()| connection.execute_batch(SCHEMA)).map_err(|error| unavailable(&file, &error))?;
+            connection.busy_timeout(BUSY_TIMEOUT).and_then(|()| connection.execute_batch(SCHEMA)).map_err(|error| unavailable(&file, &error))?;
             if let Some(last) = last_record(&connection, &file)? {
                 let relinked = AuditRecord::link(last.seq, last.prev.clone(), last.entry.clone());
                 if relinked.hash != last.hash {
@@ -67,18 +67,18 @@ impl SqliteAuditLog {
 
     /// Checks the whole chain. Returns the number of records and the hash of the last.
     ///
-    /// A chain cannot tell that its newest records are gone: compare both with what was noted elsewhere.
+    /// The chain cannot reveal that its newest records were removed. Compare both values with a copy that is stored elsewhere.
     ///
     /// # Errors
-    /// `Damaged` naming the first record that is wrong.
+    /// Returns `Damaged` with the first invalid record.
     pub async fn verify(&self) -> PortResult<(u64, Digest)> {
         let (mut count, mut prev) = (0_u64, genesis());
         loop {
             let page = self.read(count + 1, PAGE).await?;
             if page.is_empty() {
-                return self.nothing_before_the_first(count).await.map(|()| (count, prev));
+                return self.check_row_count(count).await.map(|()| (count, prev));
             }
-            // `verify` starts at the first record: later pages are shifted to look like a first one's continuation.
+            // `verify` can only start at the first record, so `check` continues the chain across pages.
             for record in &page {
                 check(record, count + 1, &prev).map_err(|error| damaged(&self.path, &error))?;
                 count += 1;
@@ -87,10 +87,10 @@ impl SqliteAuditLog {
         }
     }
 
-    /// Records whose number is below 1 would be skipped by reading from 1 on.
-    async fn nothing_before_the_first(&self, count: u64) -> PortResult<()> {
+    /// Detects records with a number below 1, which reading from 1 skips.
+    async fn check_row_count(&self, count: u64) -> PortResult<()> {
         let total = self
-            .with(|connection, path| {
+            .with_connection(|connection, path| {
                 connection.query_row("SELECT COUNT(*) FROM audit", [], |row| row.get::<_, i64>(0)).map_err(|e| unavailable(path, &e))
             })
             .await?;
@@ -103,7 +103,7 @@ impl SqliteAuditLog {
         })
     }
 
-    async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut Connection, &Path) -> PortResult<T> + Send + 'static) -> PortResult<T> {
+    async fn with_connection<T: Send + 'static>(&self, work: impl FnOnce(&mut Connection, &Path) -> PortResult<T> + Send + 'static) -> PortResult<T> {
         let (connection, path) = (Arc::clone(&self.connection), Arc::clone(&self.path));
         blocking(&self.path, move || {
             // A panic in a writer leaves at most an open transaction, which SQLite rolled back when it was dropped.
@@ -116,9 +116,9 @@ impl SqliteAuditLog {
 
 impl AuditLog for SqliteAuditLog {
     async fn append(&self, entry: AuditEntry) -> PortResult<AuditRecord> {
-        let (entry, text) = settle(entry)?;
-        self.with(move |connection, path| {
-            // Immediate: the last record is read under the write lock, so two processes cannot both follow it.
+        let (entry, text) = canonicalize(entry)?;
+        self.with_connection(move |connection, path| {
+            // An immediate transaction reads the last record under the write lock, so two processes cannot append after the same record.
             let transaction = Transaction::new(connection, TransactionBehavior::Immediate).map_err(|error| unavailable(path, &error))?;
             let last = last_record(&transaction, path)?;
             let (seq, prev) = last.map_or_else(|| (1, genesis()), |last| (last.seq + 1, last.hash));
@@ -139,7 +139,7 @@ impl AuditLog for SqliteAuditLog {
     async fn read(&self, from_seq: u64, max: usize) -> PortResult<Vec<AuditRecord>> {
         let from = i64::try_from(from_seq).unwrap_or(i64::MAX);
         let max = i64::try_from(max).unwrap_or(i64::MAX);
-        self.with(move |connection, path| {
+        self.with_connection(move |connection, path| {
             let mut statement = connection
                 .prepare_cached("SELECT seq, prev, entry, hash FROM audit WHERE seq >= ?1 ORDER BY seq LIMIT ?2")
                 .map_err(|error| unavailable(path, &error))?;
@@ -150,20 +150,19 @@ impl AuditLog for SqliteAuditLog {
     }
 }
 
-/// The entry as it reads back from its text, which is what the hash must be of.
-fn settle(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
-    settle_numbers(&mut entry.detail);
+/// Returns the entry as it will be read back, and its JSON text. The hash must cover this form.
+fn canonicalize(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
+    stabilize_floats(&mut entry.detail);
     let text =
         serde_json::to_string(&entry).map_err(|error| PortError::Refused { what: "audit entry".to_owned(), why: error.to_string() })?;
     Ok((entry, text))
 }
 
-/// JSON's reader may change the last bit of a float, and the hash with it. A float that does not read back as it was written
-/// becomes the one that is read; one that changes each time is kept as text.
-fn settle_numbers(value: &mut Value) {
+/// Parsing JSON may change the last bit of a float, which would change the hash. Such a float is replaced with its parsed value, or with a string if that value is unstable too.
+fn stabilize_floats(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(settle_numbers),
-        Value::Object(fields) => fields.values_mut().for_each(settle_numbers),
+        Value::Array(items) => items.iter_mut().for_each(stabilize_floats),
+        Value::Object(fields) => fields.values_mut().for_each(stabilize_floats),
         Value::Number(number) if number.is_f64() => {
             let reread = |number: &Number| serde_json::from_str::<Number>(&number.to_string()).ok();
             let stable = |number: &Number| reread(number).is_some_and(|again| again == *number);
@@ -199,7 +198,7 @@ fn last_record(connection: &Connection, path: &Path) -> PortResult<Option<AuditR
     texts.map_err(|error| unavailable(path, &error))?.map(|texts| record(texts, path)).transpose()
 }
 
-/// What [`verify`] checks of one record in its place.
+/// Applies the checks of [`verify`] to one record at position `seq`.
 fn check(record: &AuditRecord, seq: u64, prev: &Digest) -> Result<(), BrokenChain> {
     if seq == 1 {
         return verify([record]).map(|_| ());

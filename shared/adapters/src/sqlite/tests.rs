@@ -29,7 +29,7 @@ async fn conforms() {
 }
 
 #[tokio::test]
-async fn it_goes_on_where_it_was_after_reopening() {
+async fn continues_chain_after_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit.db");
     drop(filled(&path, 3).await);
@@ -54,7 +54,7 @@ async fn two_processes_append_to_one_chain() {
 }
 
 #[tokio::test]
-async fn triggers_refuse_what_is_no_append() {
+async fn triggers_allow_only_appends() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit.db");
     let log = filled(&path, 2).await;
@@ -73,7 +73,7 @@ async fn triggers_refuse_what_is_no_append() {
 }
 
 #[tokio::test]
-async fn whoever_goes_around_the_triggers_is_found_out() {
+async fn detects_tampering_without_triggers() {
     let last = |records: &[AuditRecord]| serde_json::to_string(&records[1].entry).unwrap().replace("act-2", "act-9");
     for (tampering, record) in [("change", "record 2"), ("remove", "record 2"), ("front", "4 records are stored but 3")] {
         let dir = tempfile::tempdir().unwrap();
@@ -96,7 +96,7 @@ async fn whoever_goes_around_the_triggers_is_found_out() {
 }
 
 #[tokio::test]
-async fn a_damaged_last_record_is_refused_at_the_door() {
+async fn open_rejects_damaged_last_record() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit.db");
     drop(filled(&path, 1).await);
@@ -108,7 +108,7 @@ async fn a_damaged_last_record_is_refused_at_the_door() {
 async fn floats_that_do_not_read_back_exactly_still_verify() {
     let dir = tempfile::tempdir().unwrap();
     let log = SqliteAuditLog::open(dir.path().join("audit.db")).await.unwrap();
-    // Values of every magnitude, by a small generator: some of them change by one bit in a round trip.
+    // Generates values of all magnitudes. Some of them change by one bit in a round trip.
     let mut state = 0x9E37_79B9_7F4A_7C15_u64;
     for _ in 0..200 {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -42,7 +42,7 @@ pub(in crate::otlp) struct Request {
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::otlp) struct SymbolSeries {
-    /// Positions of the labels' names and values, in turns.
+    /// Alternating indexes of label names and values in `symbols`.
     #[prost(uint32, repeated, tag = "1")]
     pub labels_refs: Vec<u32>,
     #[prost(message, repeated, tag = "2")]
@@ -60,7 +60,7 @@ pub(in crate::otlp) struct Sample {
     pub timestamp: i64,
 }
 
-/// A histogram whose buckets the program did not choose itself. Both versions use the same fields.
+/// A Prometheus native histogram. Both protocol versions use the same fields.
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::otlp) struct NativeHistogram {
     #[prost(oneof = "Count", tags = "1, 2")]
@@ -72,7 +72,7 @@ pub(in crate::otlp) struct NativeHistogram {
     pub schema: i32,
     #[prost(oneof = "ZeroCount", tags = "6, 7")]
     pub zero_count: Option<ZeroCount>,
-    /// Observations below zero, either as differences from one bucket to the next or as numbers.
+    /// The counts of negative observations, either as deltas between buckets or as absolute numbers.
     #[prost(sint64, repeated, tag = "9")]
     pub negative_deltas: Vec<i64>,
     #[prost(double, repeated, tag = "10")]

@@ -31,8 +31,8 @@ const NAME: &str = "__name__";
 /// Message names in the content type.
 const VERSION_1: &str = "prometheus.WriteRequest";
 const VERSION_2: &str = "io.prometheus.write.v2.Request";
-/// Reasons for which series and histograms are refused, and what the sender is told after their number.
-const WRONG: [(&str, &str); 4] = [
+/// Rejection reasons, each with the text that follows the count in the response.
+const REJECTION_MESSAGES: [(&str, &str); 4] = [
     ("no_name", "series have no label __name__"),
     ("unknown_symbol", "series refer to symbols that are not in the request"),
     ("inconsistent_histogram", "native histograms are inconsistent"),
@@ -47,12 +47,12 @@ enum Version {
 
 /// How much of a request was published. Senders of version 2 compare this with what they have sent.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
-struct Written {
+struct WriteCounts {
     samples: u64,
     histograms: u64,
 }
 
-impl Written {
+impl WriteCounts {
     fn headers(self) -> HeaderMap {
         let counts = [
             ("x-prometheus-remote-write-samples-written", self.samples),
@@ -66,12 +66,12 @@ impl Written {
 
 pub(super) async fn write<I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I>>>, request: Request) -> Response {
     let version = version(request.headers());
-    let (written, refusal) = match take(&intake, request, &version).await {
+    let (written, refusal) = match ingest(&intake, request, &version).await {
         Ok((written, None)) => return (StatusCode::NO_CONTENT, headers(&version, written)).into_response(),
         Ok((written, Some(wrong))) => (written, Refusal::new(Reason::Invalid, wrong)),
         Err(refusal) => {
             intake.count(&refusal);
-            (Written::default(), refusal)
+            (WriteCounts::default(), refusal)
         }
     };
     // By default, Prometheus drops the samples after a 429 and sends them again after a 503.
@@ -81,29 +81,29 @@ pub(super) async fn write<I: TelemetryIngestor + 'static>(State(intake): State<A
 }
 
 /// Returns the headers of the answer. Senders of version 1 expect none.
-fn headers(version: &Result<Version, Refusal>, written: Written) -> HeaderMap {
+fn headers(version: &Result<Version, Refusal>, written: WriteCounts) -> HeaderMap {
     if matches!(version, Ok(Version::Two)) { written.headers() } else { HeaderMap::new() }
 }
 
-/// Publishes the samples of a request. Also returns what was wrong with the rest of it, if anything.
-async fn take<I: TelemetryIngestor>(
+/// Publishes the valid samples of a request. Also returns a description of any rejected ones.
+async fn ingest<I: TelemetryIngestor>(
     intake: &Intake<I>,
     request: Request,
     version: &Result<Version, Refusal>,
-) -> Result<(Written, Option<String>), Refusal> {
-    let (grant, _place) = intake.admit(request.headers())?;
+) -> Result<(WriteCounts, Option<String>), Refusal> {
+    let (grant, _slot) = intake.admit(request.headers())?;
     let version = version.as_ref().map_err(|refusal| Refusal::new(refusal.reason, refusal.message.clone()))?;
     let packed = read_body(request.into_body(), intake.body_max_bytes).await?;
-    let body = unpacked(&packed, intake.body_max_bytes)?;
+    let body = decompress_request(&packed, intake.body_max_bytes)?;
     let mut samples = Samples::new(&grant.cluster);
     match version {
-        Version::One => samples.take_version_1(&decoded(&body, VERSION_1)?)?,
-        Version::Two => samples.take_version_2(&decoded(&body, VERSION_2)?),
+        Version::One => samples.add_version_1(&decoded(&body, VERSION_1)?)?,
+        Version::Two => samples.add_version_2(&decoded(&body, VERSION_2)?),
     }
     let (batches, rejected, written) = samples.finish();
     intake.publish(&grant, batches).await?;
     intake.rejections.count(Reason::Invalid, rejected.count);
-    let wrong: Vec<_> = WRONG.iter().filter_map(|(reason, what)| Some(format!("{} {what}", rejected.reasons.get(reason)?))).collect();
+    let wrong: Vec<_> = REJECTION_MESSAGES.iter().filter_map(|(reason, what)| Some(format!("{} {what}", rejected.reasons.get(reason)?))).collect();
     // The gateway has accepted everything else. Prometheus does not repeat a request after this status.
     Ok((written, (!wrong.is_empty()).then(|| wrong.join("; "))))
 }
@@ -113,7 +113,7 @@ fn malformed(why: String) -> Refusal {
 }
 
 fn decoded<M: Message + Default>(body: &[u8], name: &str) -> Result<M, Refusal> {
-    M::decode(body).map_err(|error| malformed(format!("this is no {name}: {error}")))
+    M::decode(body).map_err(|error| malformed(format!("invalid {name}: {error}")))
 }
 
 /// Returns the version that the content type names. Without a message name, it is version 1.
@@ -132,11 +132,11 @@ fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
     match header(CONTENT_ENCODING) {
         "" => Ok(version),
         snappy if snappy.eq_ignore_ascii_case("snappy") => Ok(version),
-        other => Err(Refusal::new(Reason::UnsupportedEncoding, format!("`{other}` is not understood: send snappy"))),
+        other => Err(Refusal::new(Reason::UnsupportedEncoding, format!("`{other}` is not supported: use snappy"))),
     }
 }
 
-fn unpacked(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, Refusal> {
+fn decompress_request(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, Refusal> {
     let wrong = |error: snap::Error| malformed(format!("snappy: {error}"));
     if snap::raw::decompress_len(packed).map_err(wrong)? > bytes_max {
         return Err(too_large(bytes_max));
@@ -158,15 +158,15 @@ pub fn normalise_samples(
 struct Samples {
     cluster: ClusterName,
     batches: Batches,
-    written: Written,
+    written: WriteCounts,
 }
 
 impl Samples {
     fn new(cluster: &ClusterName) -> Self {
-        Self { cluster: cluster.clone(), batches: Batches::new(cluster), written: Written::default() }
+        Self { cluster: cluster.clone(), batches: Batches::new(cluster), written: WriteCounts::default() }
     }
 
-    fn take_version_1(&mut self, request: &WriteRequest) -> Result<(), Refusal> {
+    fn add_version_1(&mut self, request: &WriteRequest) -> Result<(), Refusal> {
         if !request.of_version_2.is_empty() {
             return Err(malformed(format!("this is version 2: send it with the content type `application/x-protobuf;proto={VERSION_2}`")));
         }
@@ -178,7 +178,7 @@ impl Samples {
         Ok(())
     }
 
-    fn take_version_2(&mut self, request: &messages::Request) {
+    fn add_version_2(&mut self, request: &messages::Request) {
         let symbol = |place: u32| request.symbols.get(place as usize);
         for series in &request.timeseries {
             let (pairs, rest) = series.labels_refs.as_chunks::<2>();
@@ -242,7 +242,7 @@ impl Samples {
         }
     }
 
-    fn finish(self) -> (Vec<SignalBatch>, Rejected, Written) {
+    fn finish(self) -> (Vec<SignalBatch>, Rejected, WriteCounts) {
         let (batches, rejected) = self.batches.finish();
         (batches, rejected, self.written)
     }

@@ -5,7 +5,7 @@
 
 use super::messages::{BucketSpan, Count, NativeHistogram, ZeroCount};
 
-/// Schema of histograms with bounds of their own.
+/// The schema of histograms with custom bounds.
 const CUSTOM_BOUNDS: i32 = -53;
 const SCHEMAS: std::ops::RangeInclusive<i32> = -4..=8;
 /// Exponents of the bounds for durations in seconds (1 ms to 64 s) and in milliseconds (1 ms to 65 s).
@@ -15,7 +15,7 @@ const MILLISECONDS: std::ops::RangeInclusive<i32> = 0..=16;
 /// Value of `sum` that marks the end of a series.
 const STALE: u64 = 0x7ff0_0000_0000_0002;
 
-/// Why a histogram cannot be converted.
+/// The histogram's fields contradict each other.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) struct Inconsistent;
 
@@ -25,7 +25,7 @@ impl NativeHistogram {
     }
 
     /// Returns upper bounds, and for each the number of observations up to it. The last bound is infinite. `name` is the histogram's name,
-    /// which tells its unit.
+    /// which indicates its unit.
     pub(super) fn cumulative(&self, name: &str) -> Result<Vec<(f64, f64)>, Inconsistent> {
         let all = match self.count {
             Some(Count::Whole(count)) => count as f64,
@@ -40,7 +40,7 @@ impl NativeHistogram {
         let below: f64 = counts(&self.negative_deltas, &self.negative_counts)?.iter().sum();
         let buckets = indexed(&self.positive_spans, &counts(&self.positive_deltas, &self.positive_counts)?)?;
         let lowest = at_zero + below;
-        // Observations that are no number are in `count` and in no bucket.
+        // NaN observations are included in `count` but not in any bucket.
         let counted = lowest + buckets.iter().map(|(_, count)| count).sum::<f64>();
         if !all.is_finite() || !(0.0..=all * (1.0 + 1e-9)).contains(&counted) {
             return Err(Inconsistent);
@@ -94,7 +94,7 @@ fn indexed(spans: &[BucketSpan], counts: &[f64]) -> Result<Vec<(i64, f64)>, Inco
             return Err(Inconsistent);
         }
         index += i64::from(span.offset);
-        // Ends with the counts, however long the span claims to be.
+        // The number of counts bounds this loop, even if the span declares a huge length.
         for _ in 0..span.length {
             buckets.push((index, *counts.next().ok_or(Inconsistent)?));
             index += 1;
@@ -107,7 +107,7 @@ fn indexed(spans: &[BucketSpan], counts: &[f64]) -> Result<Vec<(i64, f64)>, Inco
 mod tests {
     use super::*;
 
-    /// Counts from `first` on.
+    /// Returns a histogram whose buckets start at index `first`.
     fn of(schema: i32, first: i32, deltas: &[i64], count: u64) -> NativeHistogram {
         NativeHistogram {
             count: Some(Count::Whole(count)),
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn observations_are_counted_up_to_powers_of_two_at_every_resolution() {
+    fn converts_every_resolution_to_powers_of_two() {
         // Schema 0: (0.5, 1] has 3 observations, (1, 2] has 5 and (2, 4] has 4.
         let coarse = of(0, 0, &[3, 2, -1], 12);
         assert_eq!([0.5, 1.0, 2.0, 4.0, f64::INFINITY].map(|bound| up_to(&coarse, bound)), [0.0, 3.0, 8.0, 12.0, 12.0]);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_contradicts_itself_is_no_histogram() {
+    fn rejects_inconsistent_histograms() {
         let endless = NativeHistogram { positive_spans: vec![BucketSpan { offset: 0, length: u32::MAX }], ..of(0, 0, &[1], 1) };
         let unsorted = NativeHistogram { custom_values: vec![0.5, 0.1], ..of(CUSTOM_BOUNDS, 0, &[1], 1) };
         let without_spans = NativeHistogram { positive_spans: Vec::new(), ..of(0, 0, &[1], 1) };

@@ -1,6 +1,6 @@
-//! Alertmanager's and Grafana's messages, as their projects document them and as people have them.
+//! Tests Alertmanager and Grafana messages, from their documentation and from reported cases.
 
-use super::{EVENT0, Failing, gateway, gateway_on_bus, signals};
+use super::{EVENT0, FailingIngestor, gateway, gateway_on_bus, signals};
 use crate::otlp::{GatewayHandle, Reason};
 use picket_core::ports::PortError;
 use picket_core::signal::{LogRecord, Signal};
@@ -25,7 +25,7 @@ async fn send(gateway: &GatewayHandle, method: &str, path: &str, headers: &[(&st
 
 const TOKEN: (&str, &str) = ("authorization", "Bearer east-token");
 
-/// The records that a message becomes.
+/// Sends a message and returns the resulting log records.
 async fn records(path: &str, body: impl Into<Vec<u8>>) -> Vec<LogRecord> {
     let (gateway, bus) = gateway_on_bus().await;
     let answer = send(&gateway, "POST", path, &[TOKEN, ("content-type", "application/json")], body.into()).await;
@@ -40,7 +40,7 @@ fn about(records: &[LogRecord]) -> Vec<String> {
 
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 #[tokio::test(flavor = "multi_thread")]
-async fn the_cases_that_people_reported() {
+async fn parses_reported_cases() {
     let cases =
         std::path::PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled")).join("cases");
     for (case, service) in [
@@ -56,7 +56,7 @@ async fn the_cases_that_people_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_of_alertmanager() {
+async fn parses_alertmanager_group() {
     let alert = |status: &str, pod: &str, severity: &str| {
         json!({
             "status": status,
@@ -86,7 +86,7 @@ async fn a_group_of_alertmanager() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_of_grafana() {
+async fn parses_grafana_message() {
     let message = json!({
         "receiver": "picket", "status": "firing", "orgId": 1, "version": "1", "groupKey": "{}:{}", "truncatedAlerts": 0,
         "title": "[FIRING:2]", "state": "alerting", "message": "**Firing**",
@@ -103,7 +103,7 @@ async fn a_message_of_grafana() {
     for path in ["/grafana", "/alertmanager"] {
         let got = records(path, message.to_string()).await;
         assert_eq!(about(&got), ["east//Alert/High memory usage", "east/shop/cart"], "{path}");
-        assert_eq!((got[0].severity, got[1].severity), (17, 21), "no word on its severity, and one of another label");
+        assert_eq!((got[0].severity, got[1].severity), (17, 21), "the default severity, and one from the label `priority`");
     }
     let (gateway, bus) = gateway_on_bus().await;
     assert_eq!(send(&gateway, "PUT", "/grafana", &[TOKEN], message.to_string().into()).await.status, 200);
@@ -111,7 +111,7 @@ async fn a_message_of_grafana() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn null_missing_and_unusual_fields_are_taken() {
+async fn accepts_null_missing_and_unknown_fields() {
     let got = records(
         "/alertmanager",
         r#"{"version":4,"groupKey":null,"alerts":[
@@ -136,12 +136,12 @@ async fn null_missing_and_unusual_fields_are_taken() {
 async fn a_refusal_names_the_cause() {
     let (gateway, _bus) = gateway_on_bus().await;
     for (body, cause) in [
-        ("", "the body is no JSON"),
+        ("", "the body is not valid JSON"),
         ("{\"version\":\"4\",\n \"alerts\": [}", "line 2 column 13"),
         ("[]", "expected one message"),
-        (r#"{"version":"4"}"#, "there is no `alerts`"),
-        (r#"{"version":"3","alerts":[]}"#, "version `3` is not understood"),
-        (r#"{"alerts":7}"#, "`alerts` is no list"),
+        (r#"{"version":"4"}"#, "`alerts` is missing"),
+        (r#"{"version":"3","alerts":[]}"#, "version `3` is not supported"),
+        (r#"{"alerts":7}"#, "`alerts` is not a list"),
         (r#"{"alerts":[{},7]}"#, "alert 2 of the message"),
     ] {
         let answer = send(&gateway, "POST", "/alertmanager", &[TOKEN], body.into()).await;
@@ -153,8 +153,8 @@ async fn a_refusal_names_the_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_busy_gateway_is_asked_again() {
-    let busy = gateway(Failing(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
+async fn busy_gateway_requests_retry() {
+    let busy = gateway(FailingIngestor(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
     for path in ["/alertmanager", "/grafana"] {
         let answer = send(&busy, "POST", path, &[TOKEN], r#"{"alerts":[{"labels":{"alertname":"A"}}]}"#.into()).await;
         assert_eq!((answer.status, answer.retry_after.as_deref()), (503, Some("3")), "{path}");
@@ -163,7 +163,7 @@ async fn a_busy_gateway_is_asked_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_saved_by_an_editor_is_the_same_message() {
+async fn accepts_other_text_encodings() {
     let text = r#"{"alerts":[{"labels":{"alertname":"Überlast","deployment":"cart"}}]}"#;
     let clean = records("/alertmanager", text).await;
     let wide: Vec<u8> = "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();

@@ -1,4 +1,4 @@
-//! Falco's events on each of their ways to the gateway.
+//! Tests all routes by which Falco events reach the gateway.
 
 use super::{EVENT0, gateway_on_bus, signals};
 use crate::clock::RunClock;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Posts with exactly these headers beside those that every client sends.
+/// Posts with these headers in addition to the client's defaults.
 async fn post(gateway: &GatewayHandle, path: &str, headers: &[(&str, &str)], body: impl Into<reqwest::Body>) -> (u16, String) {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut request = client.post(format!("http://{}{path}", gateway.http_addr)).body(body);
@@ -47,11 +47,11 @@ fn event() -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_content_type_and_any_priority() {
+async fn accepts_any_content_type_and_priority() {
     for priority in ["Emergency", "Alert", "Critical", "Error", "Warning", "Notice", "Informational", "Debug"] {
         let mut sent = event();
         sent["priority"] = priority.into();
-        // Newer Falco, older Falco, and libcurl's own choice.
+        // The content types of newer Falco, older Falco, and libcurl's default.
         for content_type in [Some("application/json"), Some("text/plain"), Some("application/x-www-form-urlencoded"), None] {
             let headers: Vec<_> = [TOKEN].into_iter().chain(content_type.map(|name| ("content-type", name))).collect();
             let got = events("/falco", &headers, sent.to_string()).await;
@@ -75,7 +75,7 @@ async fn text_output_is_read_line_by_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_token_is_the_password_of_an_address() {
+async fn accepts_token_as_basic_auth_password() {
     let (gateway, _bus) = gateway_on_bus().await;
     for (pair, status) in [("falco:east-token", 200), (":east-token", 200), ("east-token:", 401), ("falco:wrong", 401), ("east-token", 401)]
     {
@@ -85,7 +85,7 @@ async fn the_token_is_the_password_of_an_address() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_saved_with_a_mark_is_the_same_token() {
+async fn ignores_byte_order_mark_in_token() {
     let grant = TokenGrant { cluster: "east".into(), replay: false };
     let config = GatewayConfig::local(BTreeMap::from([("\u{feff}0123456789abcdef".to_owned(), grant)]), RunClock::new(EVENT0, 1.0));
     let gateway = serve(config, Arc::new(BusIngestor::new(Arc::new(InMemoryBus::default()), 4))).await.unwrap();
@@ -93,14 +93,14 @@ async fn a_token_saved_with_a_mark_is_the_same_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_that_a_collector_reads() {
+async fn extracts_events_from_collector_logs() {
     let logs = |record: Value| {
         let resource = json!({ "attributes": [{ "key": "k8s.pod.name", "value": { "stringValue": "falco-x2x9k" } }] });
         json!({ "resourceLogs": [{ "resource": resource, "scopeLogs": [{ "logRecords": [record] }] }] }).to_string()
     };
     let string = |text: &str| json!({ "stringValue": text });
     let pair = |key: &str, value: Value| json!({ "key": key, "value": value });
-    // What `json_parser` makes of an event.
+    // The output of the Collector's `json_parser`.
     let parsed = [
         pair("rule", string("Terminal shell in container")),
         pair("priority", string("Notice")),
@@ -141,7 +141,7 @@ async fn a_file_that_a_collector_reads() {
 
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 #[tokio::test(flavor = "multi_thread")]
-async fn null_tags_are_no_tags() {
+async fn ignores_null_tags() {
     let data = std::path::PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled"));
     let got = events("/falco", &[TOKEN], std::fs::read(data.join("cases/24-falco-event-with-null-tags/event.json")).unwrap()).await;
     assert_eq!((got[0].resource.service.to_string().as_str(), got[0].fields.get("tags")), ("east/falco-a/cart", None));
@@ -154,7 +154,7 @@ async fn a_refusal_names_the_cause() {
         ("", "the body is empty"),
         ("hello", "`TIME: PRIORITY TEXT`"),
         ("{\"rule\": }", "line 1 column 10"),
-        (r#"{"priority":"Warning"}"#, "names no `rule`"),
+        (r#"{"priority":"Warning"}"#, "has no `rule`"),
         (r#"{"rule":"r","time":"soon"}"#, "`time` is `soon`"),
     ] {
         let (status, answer) = post(&gateway, "/falco", &[TOKEN], body).await;

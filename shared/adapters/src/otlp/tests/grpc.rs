@@ -1,5 +1,5 @@
 use super::requests::{gauge, metrics, number, one_gauge, one_log, one_span};
-use super::{Failing, gateway, gateway_on_bus, signals, zstd};
+use super::{FailingIngestor, gateway, gateway_on_bus, signals, zstd};
 use crate::otlp::GatewayHandle;
 use opentelemetry_proto::tonic::collector::logs::v1::logs_service_client::LogsServiceClient;
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
@@ -72,7 +72,7 @@ async fn framed(gateway: &GatewayHandle, flag: u8, encoding: &str, message: &[u8
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_are_unpacked_as_their_frames_say() {
+async fn decompresses_according_to_frame_flag() {
     let (gateway, bus) = gateway_on_bus().await;
     let plain = one_gauge().encode_to_vec();
     let packed = zstd(&plain);
@@ -90,7 +90,7 @@ async fn messages_are_unpacked_as_their_frames_say() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partial_success_says_how_many() {
+async fn partial_success_counts_rejected_points() {
     let (gateway, _bus) = gateway_on_bus().await;
     let sent = metrics(vec![gauge("x", vec![number(1.0, &[]), number(f64::NAN, &[])])]);
     let answer = MetricsServiceClient::new(channel(&gateway).await).export(with_token(sent)).await.unwrap().into_inner();
@@ -99,7 +99,7 @@ async fn a_partial_success_says_how_many() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_pipeline_is_unavailable_with_a_delay() {
-    let gateway = gateway(Failing(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
+    let gateway = gateway(FailingIngestor(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
     let status = MetricsServiceClient::new(channel(&gateway).await).export(with_token(one_gauge())).await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);
     assert_eq!(status.metadata().get("retry-after").unwrap(), "3");

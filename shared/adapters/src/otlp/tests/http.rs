@@ -1,5 +1,5 @@
 use super::requests::{gauge, metrics, number, one_gauge, one_log, one_span};
-use super::{Failing, batches, gateway, gateway_on_bus, signals, zstd};
+use super::{FailingIngestor, batches, gateway, gateway_on_bus, signals, zstd};
 use crate::clock::RunClock;
 use crate::in_memory::InMemoryBus;
 use crate::otlp::{BusIngestor, GatewayConfig, GatewayHandle, Reason, TokenGrant, serve};
@@ -17,14 +17,14 @@ use std::time::{Duration, SystemTime};
 
 const PROTOBUF: &str = "application/x-protobuf";
 
-struct Sent {
+struct TestResponse {
     status: u16,
     retry_after: Option<String>,
     content_type: String,
     body: Vec<u8>,
 }
 
-async fn send(gateway: &GatewayHandle, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> Sent {
+async fn send(gateway: &GatewayHandle, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> TestResponse {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut request = client.post(format!("http://{}{path}", gateway.http_addr)).timeout(Duration::from_secs(20)).body(body);
     for (name, value) in headers {
@@ -33,10 +33,10 @@ async fn send(gateway: &GatewayHandle, path: &str, headers: &[(&str, &str)], bod
     let response = request.send().await.unwrap();
     let header = |name: &str| response.headers().get(name).map(|value| value.to_str().unwrap().to_owned());
     let (retry_after, content_type) = (header("retry-after"), header("content-type").unwrap_or_default());
-    Sent { status: response.status().as_u16(), retry_after, content_type, body: response.bytes().await.unwrap().to_vec() }
+    TestResponse { status: response.status().as_u16(), retry_after, content_type, body: response.bytes().await.unwrap().to_vec() }
 }
 
-async fn post(gateway: &GatewayHandle, path: &str, content_type: &str, body: Vec<u8>) -> Sent {
+async fn post(gateway: &GatewayHandle, path: &str, content_type: &str, body: Vec<u8>) -> TestResponse {
     send(gateway, path, &[("authorization", "Bearer east-token"), ("content-type", content_type)], body).await
 }
 
@@ -69,7 +69,7 @@ async fn protobuf_json_gzip_and_zstd_reach_the_bus() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn json_as_the_specification_writes_it() {
+async fn accepts_json_from_specification() {
     let (gateway, bus) = gateway_on_bus().await;
     let body = r#"{"resourceMetrics":[{"resource":{"attributes":[{"key":"service.name","value":{"stringValue":"cart"}}]},"scopeMetrics":[{"metrics":[
         {"name":"requests","unit":"1","sum":{"aggregationTemporality":2,"isMonotonic":true,"dataPoints":[{"asInt":"5","startTimeUnixNano":"1700000000000000000","timeUnixNano":"1700000005000000000"}]}},
@@ -112,7 +112,7 @@ async fn each_fault_has_its_status_and_is_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_senders_new_token_counts_and_its_old_one_does_not() {
+async fn accepts_only_current_token() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("token");
     std::fs::write(&path, "old").unwrap();
@@ -141,18 +141,18 @@ async fn a_request_with_some_bad_points_is_a_partial_success() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_pipeline_and_an_absent_bus_ask_to_come_again() {
-    let full = gateway(Failing(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
+async fn full_or_unavailable_bus_requests_retry() {
+    let full = gateway(FailingIngestor(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
     let sent = post(&full, "/v1/metrics", PROTOBUF, one_gauge().encode_to_vec()).await;
     assert_eq!((sent.status, sent.retry_after.as_deref()), (429, Some("3")));
-    let away = gateway(Failing(PortError::Unavailable { what: "the bus".into(), why: "gone".into() }), 1 << 20).await;
+    let away = gateway(FailingIngestor(PortError::Unavailable { what: "the bus".into(), why: "gone".into() }), 1 << 20).await;
     let sent = post(&away, "/v1/metrics", PROTOBUF, one_gauge().encode_to_vec()).await;
     assert_eq!((sent.status, sent.retry_after.as_deref()), (503, Some("2")));
     assert_eq!((full.counters()["full"], away.counters()["unavailable"]), (1, 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_sent_again_is_published_once_and_a_replay_token_marks_replay() {
+async fn deduplicates_retries_and_marks_replays() {
     let (gateway, bus) = gateway_on_bus().await;
     for _ in 0..3 {
         assert_eq!(post(&gateway, "/v1/metrics", PROTOBUF, one_gauge().encode_to_vec()).await.status, 200);
@@ -164,7 +164,7 @@ async fn a_request_sent_again_is_published_once_and_a_replay_token_marks_replay(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_bus_as_it_fills_up_pushes_back() {
+async fn full_bus_returns_429() {
     let bus = Arc::new(InMemoryBus::new(1));
     let gateway = gateway(BusIngestor::new(Arc::clone(&bus), 4), 1 << 20).await;
     assert_eq!(post(&gateway, "/v1/metrics", PROTOBUF, one_gauge().encode_to_vec()).await.status, 200);

@@ -48,9 +48,9 @@ pub fn zstd(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Answers every batch with the same error.
-pub struct Failing(pub PortError);
+pub struct FailingIngestor(pub PortError);
 
-impl TelemetryIngestor for Failing {
+impl TelemetryIngestor for FailingIngestor {
     async fn ingest(&self, _: Vec<SignalBatch>) -> PortResult<()> {
         Err(self.0.clone())
     }

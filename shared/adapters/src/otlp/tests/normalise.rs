@@ -76,7 +76,7 @@ fn gauges_and_sums() {
 }
 
 #[test]
-fn a_reset_is_left_for_detection_to_see() {
+fn preserves_counter_resets() {
     let later = NumberDataPoint { start_time_unix_nano: AT_NANOS, ..number(1.0, &[]) };
     let (points, rejected) = points(vec![sum("requests", 2, true, vec![started(9.0), later])]);
     assert_eq!(rejected.count, 0);
@@ -121,7 +121,7 @@ fn histograms_of_both_kinds_and_summaries() {
 }
 
 #[test]
-fn what_is_no_measurement_is_rejected_by_reason_and_nothing_else_is_lost() {
+fn rejects_only_invalid_points() {
     for (sent, reason) in [
         (gauge("x", vec![number(f64::NAN, &[])]), "not_finite"),
         (gauge("x", vec![number(f64::INFINITY, &[])]), "not_finite"),
@@ -147,7 +147,7 @@ fn what_is_no_measurement_is_rejected_by_reason_and_nothing_else_is_lost() {
 }
 
 #[test]
-fn both_spellings_of_a_name_become_the_collectors() {
+fn maps_names_to_collector_names() {
     for (sent, name) in [
         ("k8s.container.restart.count", "k8s.container.restarts"),
         ("k8s.pod.volume.available", "k8s.volume.available"),
@@ -166,7 +166,7 @@ fn both_spellings_of_a_name_become_the_collectors() {
 }
 
 #[test]
-fn a_containers_reason_goes_to_its_resource() {
+fn copies_container_reason_to_resource() {
     let reason = |reason: &str, value| number(value, &[("k8s.container.status.reason", reason)]);
     let restarts = gauge("k8s.container.restart.count", vec![number(3.0, &[])]);
     let (points, _) = points(vec![
@@ -185,7 +185,7 @@ fn a_containers_reason_goes_to_its_resource() {
 }
 
 #[test]
-fn flows_become_signals_of_their_own() {
+fn converts_flow_metrics() {
     let sides = [
         ("k8s.src.owner.name", "web"),
         ("k8s.src.namespace", "front"),
@@ -238,7 +238,7 @@ fn spans_and_logs() {
 }
 
 #[test]
-fn nothing_in_a_payload_names_the_cluster() {
+fn payload_cannot_set_cluster() {
     let mut sent = metrics(vec![gauge("x", vec![number(1.0, &[])])]);
     sent.resource_metrics[0].resource = resource(&[("k8s.cluster.name", "west")]);
     let (signals, _) = normalised(&sent);

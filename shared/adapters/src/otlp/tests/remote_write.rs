@@ -1,6 +1,6 @@
 //! Tests of remote write, with constructed requests and with Debian's Prometheus.
 
-use super::{Failing, batches, gateway, gateway_on_bus, signals};
+use super::{FailingIngestor, batches, gateway, gateway_on_bus, signals};
 use crate::otlp::remote_write::messages::{Label, Sample, TimeSeries, WriteRequest};
 use crate::otlp::{GatewayHandle, Reason};
 use crate::outer_lock::server_child::{ServerChild, ServerProgram};
@@ -76,7 +76,7 @@ async fn samples_reach_the_bus_as_they_were_scraped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_is_said_and_counted() {
+async fn reports_and_counts_invalid_requests() {
     let (gateway, bus) = gateway_on_bus().await;
     let good = packed(vec![series("__name__=up", &[(5, 1.0)])]);
     let with = |name: &str, value: &'static str| PROMETHEUS.map(|(known, usual)| (known, if known == name { value } else { usual }));
@@ -84,7 +84,7 @@ async fn what_is_wrong_is_said_and_counted() {
     for (headers, body, status, why, reason) in [
         (with("authorization", "Bearer wrong"), good.clone(), 401, "token of your cluster", Reason::Unauthenticated),
         (PROMETHEUS, b"no snappy".to_vec(), 400, "snappy", Reason::Malformed),
-        (PROMETHEUS, snap::raw::Encoder::new().compress_vec(b"\xff\xff").unwrap(), 400, "no prometheus.WriteRequest", Reason::Malformed),
+        (PROMETHEUS, snap::raw::Encoder::new().compress_vec(b"\xff\xff").unwrap(), 400, "invalid prometheus.WriteRequest", Reason::Malformed),
         (PROMETHEUS, too_long, 413, "bytes", Reason::TooLarge),
         (with("content-encoding", "zstd"), good.clone(), 415, "zstd", Reason::UnsupportedEncoding),
         (
@@ -108,8 +108,8 @@ async fn what_is_wrong_is_said_and_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_gateway_is_busy_and_loses_nothing() {
-    let full = gateway(Failing(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
+async fn full_gateway_requests_retry() {
+    let full = gateway(FailingIngestor(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
     let (status, said, retry) = send(&full, &PROMETHEUS, packed(vec![series("__name__=up", &[(5, 1.0)])])).await;
     assert!(status == 503 && said.contains("the bus") && retry, "{status} {said}");
 }
@@ -139,7 +139,7 @@ async fn answers(address: String) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(not(has_prometheus), ignore = "Debian's package `prometheus` is not installed")]
-async fn debians_prometheus_tells_of_the_disks_of_a_node() {
+async fn receives_node_disks_from_real_prometheus() {
     let (gateway, bus) = gateway_on_bus().await;
     let exporter = ServerChild::start(&EXPORTER, &[], async |ports: &[u16]| answers(format!("http://127.0.0.1:{}/", ports[0])).await).await;
     // Uses the same keys and the same regular expression as the configuration that Picket prints.

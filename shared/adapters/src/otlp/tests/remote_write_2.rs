@@ -40,7 +40,7 @@ fn values(all: &[Signal], name: &str) -> Vec<(Option<String>, f64)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn samples_and_native_histograms_are_read_as_those_of_version_1() {
+async fn reads_samples_and_native_histograms() {
     let (gateway, bus) = gateway_on_bus().await;
     let packed = STANDARD.decode(OF_A_COLLECTOR).unwrap();
     assert_eq!(send(&gateway, packed).await, (204, String::new(), [Some(6), Some(1), Some(0)]));
@@ -57,7 +57,7 @@ async fn samples_and_native_histograms_are_read_as_those_of_version_1() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_with_a_part_is_said_and_the_rest_is_taken() {
+async fn reports_invalid_series_and_accepts_the_rest() {
     let (gateway, bus) = gateway_on_bus().await;
     let samples = vec![Sample { value: 1.0, timestamp: 5_000 }, Sample { value: f64::NAN, timestamp: 6_000 }];
     let series = |labels_refs: &[u32]| SymbolSeries { labels_refs: labels_refs.to_vec(), samples: samples.clone(), histograms: Vec::new() };

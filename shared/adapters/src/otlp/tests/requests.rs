@@ -1,4 +1,4 @@
-//! Requests as senders make them.
+//! Builds OTLP requests for tests.
 
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;

@@ -40,7 +40,7 @@ async fn over_http(gateway: &GatewayHandle, trusted: &reqwest::Certificate) -> r
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_protocols_speak_tls_and_nothing_else() {
+async fn both_protocols_require_tls() {
     let dir = tempfile::tempdir().unwrap();
     let certificate = certify(dir.path());
     let gateway = gateway(dir.path()).await;
@@ -84,13 +84,13 @@ async fn a_new_certificate_is_served_and_a_broken_one_is_not() {
 }
 
 #[test]
-fn files_that_do_not_fit_are_named() {
+fn errors_name_invalid_file() {
     let dir = tempfile::tempdir().unwrap();
     certify(dir.path());
     let (pem, key) = (dir.path().join("tls.pem"), dir.path().join("tls.key"));
     let why = |pem: &Path, key: &Path| ServerCertificate::open(pem, key).unwrap_err().to_string();
-    assert!(why(&key, &key).contains("tls.key: holds no certificate"));
-    assert!(why(&pem, &pem).contains("tls.pem: holds no private key"));
+    assert!(why(&key, &key).contains("tls.key: contains no PEM certificate"));
+    assert!(why(&pem, &pem).contains("tls.pem: contains no PEM private key"));
     assert!(why(&dir.path().join("none.pem"), &key).contains("none.pem: No such file"));
     std::fs::write(&key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
     assert!(why(&pem, &key).contains("tls.key: is not the key of"));

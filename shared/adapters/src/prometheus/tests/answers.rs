@@ -17,13 +17,13 @@ fn vectors_and_matrices_become_series() {
 }
 
 #[test]
-fn native_histograms_are_no_points() {
+fn ignores_native_histograms() {
     let sent = r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"histogram":[1,{"count":"2","sum":"3"}]}]}}"#;
     assert!(series(&reply(200, sent)).unwrap()[0].points.is_empty());
 }
 
 #[test]
-fn errors_say_what_can_be_done() {
+fn classifies_errors() {
     let why = |status, body: &str| series(&reply(status, body)).unwrap_err();
     let bad = r#"{"status":"error","errorType":"bad_data","error":"invalid parameter \"query\": unclosed left parenthesis"}"#;
     assert!(matches!(why(400, bad), PortError::Refused { why, .. } if why.contains("unclosed left parenthesis")));

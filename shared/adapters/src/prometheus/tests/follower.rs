@@ -1,6 +1,6 @@
-//! What a follower asks for and publishes, step by step.
+//! Tests the queries and the output of a follower.
 
-use super::{EMPTY, Scripted, matrix, parameter, reply};
+use super::{EMPTY, ScriptedTransport, matrix, parameter, reply};
 use crate::in_memory::InMemoryBus;
 use crate::prometheus::follower::Follower;
 use crate::prometheus::server::{Prometheus, Reply, Transport};
@@ -10,11 +10,11 @@ use picket_core::time::Timestamp;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// A whole minute, a good while after the epoch.
+/// Five seconds after a full minute.
 const NOW: Timestamp = Timestamp(1_797_988_380_000 + 5_000);
 const INTERVAL_MS: i64 = 30_000;
 
-/// A server with one Deployment, scraped every 30 s: its series has the number of the interval for a value.
+/// Simulates a server with one Deployment that is scraped every 30 s. Each value is the index of its interval.
 fn one_deployment(path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
     let query = parameter(parameters, "query");
     if !query.contains("kube_deployment_spec_replicas") {
@@ -34,7 +34,7 @@ fn follower<T: Transport>(server: Prometheus<T>, bus: &InMemoryBus) -> Follower<
     Follower::new(server, bus.clone(), "east".into(), "")
 }
 
-/// Steps until the follower has nothing to do before the next interval; returns how long it wants to wait.
+/// Steps until the follower has caught up, and returns its next pause.
 async fn catch_up<T: Transport>(follower: &mut Follower<T, InMemoryBus>, now: Timestamp) -> Duration {
     loop {
         let pause = follower.step(now).await.unwrap();
@@ -44,7 +44,7 @@ async fn catch_up<T: Transport>(follower: &mut Follower<T, InMemoryBus>, now: Ti
     }
 }
 
-/// The times of all points on the bus, in the order in which they came.
+/// Returns the times of all points on the bus in order of publication.
 async fn times(bus: &InMemoryBus) -> Vec<i64> {
     let all = Subscription { durable: "test".into(), filter: "telemetry.east.>".into() };
     let deliveries = bus.pull(&all, 1_000, 0).await.unwrap();
@@ -53,9 +53,9 @@ async fn times(bus: &InMemoryBus) -> Vec<i64> {
 }
 
 #[tokio::test]
-async fn the_recent_past_comes_first_and_then_each_interval() {
+async fn publishes_history_then_new_intervals() {
     let bus = InMemoryBus::default();
-    let mut follower = follower(Scripted::server(one_deployment), &bus);
+    let mut follower = follower(ScriptedTransport::server(one_deployment), &bus);
     let pause = catch_up(&mut follower, NOW).await;
     assert_eq!(pause, Duration::from_secs(30));
     let newest = NOW.0 - 5_000;
@@ -69,19 +69,19 @@ async fn the_recent_past_comes_first_and_then_each_interval() {
 #[tokio::test]
 async fn a_restart_publishes_nothing_twice() {
     let bus = InMemoryBus::default();
-    catch_up(&mut follower(Scripted::server(one_deployment), &bus), NOW).await;
+    catch_up(&mut follower(ScriptedTransport::server(one_deployment), &bus), NOW).await;
     let later = NOW.plus_ms(2 * INTERVAL_MS);
-    catch_up(&mut follower(Scripted::server(one_deployment), &bus), later).await;
+    catch_up(&mut follower(ScriptedTransport::server(one_deployment), &bus), later).await;
     let times = times(&bus).await;
     assert_eq!(times.len(), 62);
     assert!(times.is_sorted_by(|a, b| a < b));
 }
 
 #[tokio::test]
-async fn what_a_server_that_is_away_missed_is_read_later() {
+async fn catches_up_after_outage() {
     let bus = InMemoryBus::default();
     let is_away = AtomicBool::new(false);
-    let server = Scripted::server(|path: &str, parameters: &[(&str, String)]| {
+    let server = ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
         if is_away.load(Ordering::Relaxed) {
             return Err(PortError::Unavailable { what: "Prometheus".into(), why: "no connection".into() });
         }
@@ -97,9 +97,9 @@ async fn what_a_server_that_is_away_missed_is_read_later() {
 }
 
 #[tokio::test]
-async fn a_measure_whose_query_fails_holds_up_no_other() {
+async fn failing_query_does_not_block_others() {
     let bus = InMemoryBus::default();
-    let server = Scripted::server(|path: &str, parameters: &[(&str, String)]| {
+    let server = ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
         if !parameter(parameters, "query").contains("kube_deployment_status_replicas_available") {
             return one_deployment(path, parameters);
         }
@@ -115,7 +115,7 @@ async fn a_measure_whose_query_fails_holds_up_no_other() {
 #[tokio::test]
 async fn a_server_without_known_series_is_an_error() {
     let bus = InMemoryBus::default();
-    let error = follower(Scripted::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY))), &bus).step(NOW).await;
+    let error = follower(ScriptedTransport::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY))), &bus).step(NOW).await;
     assert!(matches!(error, Err(PortError::NotFound { .. })));
 }
 
@@ -123,7 +123,7 @@ async fn a_server_without_known_series_is_an_error() {
 async fn a_server_of_several_clusters_needs_matchers() {
     let two = r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{"cluster":"east"},"value":[1,"3"]},{"metric":{"cluster":"west"},"value":[1,"3"]}]}}"#;
     let server = || {
-        Scripted::server(|path: &str, parameters: &[(&str, String)]| {
+        ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
             let query = parameter(parameters, "query");
             if query.contains("kube_node_info{}") { Ok(reply(200, two)) } else { one_deployment(path, parameters) }
         })
@@ -137,9 +137,9 @@ async fn a_server_of_several_clusters_needs_matchers() {
 }
 
 #[tokio::test]
-async fn values_are_those_of_their_time() {
+async fn values_match_their_timestamps() {
     let bus = InMemoryBus::default();
-    catch_up(&mut follower(Scripted::server(one_deployment), &bus), NOW).await;
+    catch_up(&mut follower(ScriptedTransport::server(one_deployment), &bus), NOW).await;
     let all = Subscription { durable: "test".into(), filter: "telemetry.east.shop.metrics".into() };
     for delivery in bus.pull(&all, 1_000, 0).await.unwrap() {
         let batch = delivery.batch.unwrap();

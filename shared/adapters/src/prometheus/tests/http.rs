@@ -1,4 +1,4 @@
-//! The HTTP transport, against a server of the test's own.
+//! Tests the HTTP transport against an in-process server.
 
 use crate::prometheus::http::HttpTransport;
 use crate::prometheus::server::{Prometheus, Transport as _};
@@ -13,7 +13,7 @@ fn transport(url: &str, token_file: &str) -> Result<HttpTransport, PortError> {
     HttpTransport::new(&Cluster { prometheus_url: url.to_owned(), prometheus_token_file: token_file.to_owned(), ..Cluster::default() })
 }
 
-/// A server that answers every request with its path and the credentials that came; its address.
+/// Starts a server that echoes the path and credentials of each request, and returns its address.
 async fn echo() -> String {
     let answer = async |uri: Uri, headers: HeaderMap| {
         let authorization = headers.get("authorization").and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
@@ -26,7 +26,7 @@ async fn echo() -> String {
 }
 
 #[tokio::test]
-async fn credentials_and_the_path_before_the_api_are_sent() {
+async fn sends_credentials_and_path_prefix() {
     let address = echo().await;
     let ask = async |transport: HttpTransport| {
         let reply = transport.get("/api/v1/query", &[("query", "a + b{}".to_owned())]).await.unwrap();
@@ -42,7 +42,7 @@ async fn credentials_and_the_path_before_the_api_are_sent() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_there_is_unavailable() {
+async fn refused_connection_is_unavailable() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
@@ -56,7 +56,7 @@ fn wrong_settings_name_the_key_and_never_the_password() {
         ("prometheus:9090", "", "prometheus_url"),
         ("http://", "", "prometheus_url"),
         ("http://mona:secret@prom:9090/graph?g0.expr=up", "", "prometheus_url"),
-        ("http://prom:9090", "/nowhere", "prometheus_url: a token is not sent in the clear"),
+        ("http://prom:9090", "/nowhere", "prometheus_url: refusing to send the token unencrypted"),
         ("https://mona:secret@prom:9090", "/nowhere", "only one can be sent"),
         ("https://prom:9090", "/nowhere", "prometheus_token_file"),
     ] {

@@ -1,4 +1,4 @@
-//! On answers that Prometheus 2.42 gave, cut to what a test is about; and on the program itself.
+//! Tests with shortened responses of Prometheus 2.42, and with a real server.
 
 mod answers;
 mod follower;
@@ -9,23 +9,23 @@ mod signals;
 use super::server::{Prometheus, Reply, Transport};
 use picket_core::ports::PortResult;
 
-/// A matrix of this one series.
+/// Returns a matrix response with one series.
 fn matrix(labels: &str, values: &str) -> String {
     format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":[{{"metric":{{{labels}}},"values":[{values}]}}]}}}}"#)
 }
 
 const EMPTY: &str = r#"{"status":"success","data":{"resultType":"vector","result":[]}}"#;
 
-/// Answers by a rule, from the path and the parameters.
-struct Scripted<F>(F);
+/// A transport that computes each response from the path and parameters.
+struct ScriptedTransport<F>(F);
 
-impl<F: Fn(&str, &[(&str, String)]) -> PortResult<Reply> + Send + Sync> Scripted<F> {
+impl<F: Fn(&str, &[(&str, String)]) -> PortResult<Reply> + Send + Sync> ScriptedTransport<F> {
     const fn server(answer: F) -> Prometheus<Self> {
         Prometheus::new(Self(answer))
     }
 }
 
-impl<F: Fn(&str, &[(&str, String)]) -> PortResult<Reply> + Send + Sync> Transport for Scripted<F> {
+impl<F: Fn(&str, &[(&str, String)]) -> PortResult<Reply> + Send + Sync> Transport for ScriptedTransport<F> {
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
         (self.0)(path, parameters)
     }

@@ -1,4 +1,4 @@
-//! The whole table against Debian's Prometheus, on series as the exporters' documentation shows them.
+//! Runs all queries against Debian's Prometheus, with series from the exporters' documentation.
 
 use crate::in_memory::InMemoryBus;
 use crate::outer_lock::server_child::{ServerChild, ServerProgram};
@@ -31,13 +31,13 @@ const PROMETHEUS: ServerProgram = ServerProgram {
 /// When the first samples were taken. They are 15 s apart.
 const FIRST_S: i64 = 1_797_987_600;
 const SAMPLES: i64 = 80;
-/// From this sample on a container is not there, having run out of memory.
+/// The index of the sample at which a container is OOM-killed.
 const KILLED: i64 = 78;
 
-/// A metric and its labels, and its values by the number of the sample.
-type Known = (&'static str, fn(i64) -> Option<f64>);
+/// A metric with its labels, and a function from the sample index to the value.
+type SeriesSpec = (&'static str, fn(i64) -> Option<f64>);
 
-const SHOP: [Known; 33] = [
+const SHOP: [SeriesSpec; 33] = [
     ("kube_deployment_spec_replicas deployment='cart'", |_| Some(2.0)),
     ("kube_deployment_status_replicas_available deployment='cart'", |n| Some(if n < KILLED { 2.0 } else { 1.0 })),
     ("kube_pod_container_status_restarts_total pod='cart-1',container='cart'", |n| Some(if n < KILLED { 4.0 } else { 5.0 })),
@@ -86,7 +86,7 @@ const PROXIES: [(&str, &str); 9] = [
          exported_service='cart',status='502'",
         "nginx_ingress_controller_request_duration_seconds",
     ),
-    // As Traefik 3.7 names its services: by an Ingress with the port's number, and with its name.
+    // Traefik 3.7 service names for an Ingress with a numeric port and with a named port.
     (
         "namespace='traefik',pod='traefik-1',service='metrics',exported_service='shop-search-api-80@kubernetes',code='200',method='GET',\
          protocol='http'",
@@ -97,7 +97,7 @@ const PROXIES: [(&str, &str); 9] = [
          protocol='http'",
         "traefik_service_request_duration_seconds",
     ),
-    // By an IngressRoute with several Services, and by one with a single Service, which is not named.
+    // An IngressRoute with several Services, and one with a single Service, whose name is omitted.
     (
         "namespace='traefik',pod='traefik-1',service='metrics',exported_service='shop-web-front-80@kubernetescrd',code='200',method='GET',\
          protocol='http'",
@@ -132,7 +132,7 @@ fn series() -> String {
     text + "# EOF\n"
 }
 
-/// What a point says, in one line.
+/// Formats the identity and the value of a point.
 fn line(point: &MetricPoint) -> (String, String) {
     let resource = &point.resource;
     let who = format!("{}/{}", resource.service.namespace, resource.pod.as_deref().unwrap_or(&resource.service.name));
@@ -149,7 +149,7 @@ fn line(point: &MetricPoint) -> (String, String) {
 
 #[tokio::test]
 #[cfg_attr(not(has_prometheus), ignore = "Debian's package `prometheus` is not installed")]
-async fn exporters_become_what_detection_understands() {
+async fn converts_exporter_series_to_measures() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let at = |port: u16| {
         let cluster = Cluster { prometheus_url: format!("http://127.0.0.1:{port}"), ..Cluster::default() };

@@ -1,23 +1,23 @@
-//! Series of the table as signals.
+//! Tests the conversion of query results to signals.
 
 use super::{matrix, reply};
 use crate::prometheus::answer::series;
 use crate::prometheus::measures::measures;
 use crate::prometheus::request_sources::RequestSources;
-use crate::prometheus::signals::Reader;
+use crate::prometheus::signals::PointConverter;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, MetricValue};
 use picket_core::time::Timestamp;
 
-/// The points that the first measure of this name and source makes of an answer.
+/// Converts a response with the first measure that has this name and source.
 fn points(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> {
     let measure = measures().into_iter().find(|measure| measure.name == name && measure.source.starts_with(source)).unwrap();
-    let mut reader = Reader { cluster: &"east".into(), sources: &mut RequestSources::default() };
+    let mut reader = PointConverter { cluster: &"east".into(), sources: &mut RequestSources::default() };
     reader.points(&measure, series(&reply(200, answer)).unwrap())
 }
 
 #[test]
-fn a_pod_is_the_one_that_an_exporter_speaks_of() {
+fn prefers_exported_pod_labels() {
     let labels = r#""container":"main","exported_container":"cart","exported_namespace":"shop","exported_pod":"cart-7d4b9c6f5-x2x9k","last_terminated_reason":"OOMKilled","namespace":"monitoring","pod":"ksm-1""#;
     let got = points("k8s.container.restarts", "kube", &matrix(labels, r#"[1797988350,"1"]"#));
     let resource = &got[0].resource;
@@ -34,7 +34,7 @@ fn a_deployment_is_the_workload() {
 }
 
 #[test]
-fn what_is_no_number_is_missing() {
+fn skips_non_finite_values() {
     let answer = matrix(r#""namespace":"shop","pod":"db-0""#, r#"[1,"NaN"],[2,"0.2"],[3,"+Inf"]"#);
     let got = points("container.cpu.usage", "container", &answer);
     assert_eq!(got.iter().map(|point| point.at).collect::<Vec<_>>(), [Timestamp(2_000)]);
