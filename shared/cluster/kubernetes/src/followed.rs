@@ -67,9 +67,9 @@ pub struct FollowedReader {
 }
 
 /// Passes changes to a [`FollowedReader`] that opens no watches.
-pub struct ChangeFeed(Arc<Mutex<Mirror>>);
+pub struct ChangeSink(Arc<Mutex<Mirror>>);
 
-impl ChangeFeed {
+impl ChangeSink {
     /// Processes a change. Call this in the order in which the API server made the changes.
     pub fn take(&self, update: Update) {
         locked(&self.0).take(update);
@@ -129,13 +129,13 @@ impl FollowedReader {
         Self { lists, mirror, changed, unseen_ms: AtomicI64::new(0), problem_state: tokio::sync::Mutex::default(), _tasks: tasks }
     }
 
-    /// Creates a reader that opens no watches and learns changes only through the returned [`ChangeFeed`]. Runs on virtual time use it,
+    /// Creates a reader that opens no watches and learns changes only through the returned [`ChangeSink`]. Runs on virtual time use it,
     /// because events of real watches would arrive at arbitrary times.
     #[must_use]
-    pub fn with_change_feed(lists: KubernetesReader) -> (Self, ChangeFeed) {
+    pub fn without_watches(lists: KubernetesReader) -> (Self, ChangeSink) {
         let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
         let (_, changed) = watch::channel(());
-        let changes = ChangeFeed(mirror.clone());
+        let changes = ChangeSink(mirror.clone());
         let problem_state = tokio::sync::Mutex::default();
         (Self { lists, mirror, changed, unseen_ms: AtomicI64::new(0), problem_state, _tasks: JoinSet::new() }, changes)
     }

@@ -55,7 +55,7 @@ pub use client::{ClientError, ClusterAccess, Kubeconfig, client, client_from_rou
 pub use error::RequestError;
 pub use executor::Executor;
 pub use follow::Follower;
-pub use followed::{ChangeFeed, FollowedReader};
+pub use followed::{ChangeSink, FollowedReader};
 pub use generation::FENCED_GENERATIONS;
 pub use in_memory::InMemoryObjects;
 pub use inspection::{Enforcement, Rights};
