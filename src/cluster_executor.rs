@@ -8,11 +8,11 @@ use picket_core::claim::ClaimedAction;
 use picket_core::config::Cluster;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{Before, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{TargetSnapshot, PortResult, Proof, RemediationExecutor};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_gitops::{DeliveryWatch, GitOpsExecutor, Routed, Routes, is_want_of_rights};
+use picket_gitops::{DeliveryWatch, GitOpsExecutor, Routed, Routes, is_permission_error};
 use picket_kubernetes::KubernetesExecutor;
 
 /// All executors for one cluster. The target of an action decides which one is used.
@@ -50,7 +50,7 @@ impl ClusterExecutor {
             None => ClusterRoute::Direct(direct),
             Some(settings) => {
                 let git = GitOpsExecutor::open(&settings, &name, &wiring.data(&format!("git-{name}"))?, wiring.now())?;
-                ClusterRoute::Routed(Box::new(Routed::new(direct, git, Routes::of(&settings, &name), is_want_of_rights)))
+                ClusterRoute::Routed(Box::new(Routed::new(direct, git, Routes::of(&settings, &name), is_permission_error)))
             }
         };
         let clouds = side_files::clouds(&wiring.config, cluster)?.map(|settings| CloudExecutor::new(&name, &settings)).transpose()?;
@@ -68,15 +68,15 @@ impl ClusterExecutor {
 }
 
 impl RemediationExecutor for ClusterExecutor {
-    async fn prepare(&self, work: &Work) -> PortResult<Before> {
+    async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         dispatch!(self, work, executor => executor.prepare(work).await)
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
         dispatch!(self, claimed.work(), executor => executor.execute(claimed, before, now).await)
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
         dispatch!(self, work, executor => executor.prove(entry, token, work, before, now).await)
     }
 

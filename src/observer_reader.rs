@@ -47,7 +47,7 @@ impl ObserverReader {
         let usage_from = (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_WAIT);
         let name = ClusterName::from(cluster.name.as_str());
         let clouds = side_files::clouds(&wiring.config, cluster)?.map(|settings| CloudReader::new(&name, &settings)).transpose()?;
-        let lists = reader(cluster).await?.protecting(wiring.config.safety.protected.clone());
+        let lists = reader(cluster).await?.with_protected(wiring.config.safety.protected.clone());
         let cluster = if wiring.clock.speed() > 1.0 {
             Kubernetes::Listed(Box::new(lists))
         } else {
@@ -76,9 +76,9 @@ impl ClusterReader for Kubernetes {
         }
     }
 
-    fn unseen_ms(&self) -> i64 {
+    fn staleness_ms(&self) -> i64 {
         match self {
-            Self::Followed(reader) => reader.unseen_ms(),
+            Self::Followed(reader) => reader.staleness_ms(),
             Self::Listed(_) => 0,
         }
     }
@@ -122,8 +122,8 @@ impl ClusterReader for ObserverReader {
         self.cluster.shows(receipt).await
     }
 
-    fn unseen_ms(&self) -> i64 {
-        self.cluster.unseen_ms()
+    fn staleness_ms(&self) -> i64 {
+        self.cluster.staleness_ms()
     }
 
     async fn problems(&self, now: Timestamp) -> Option<Vec<ClusterProblem>> {

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use picket_adapters::etcd::EtcdLock;
 use picket_adapters::outer_lock::{Access, LockSettings};
 #[cfg(feature = "redis")]
-use picket_adapters::redis::{RedisLock, WEAKER_PROMISE};
+use picket_adapters::redis::{RedisLock, WEAK_GUARANTEE_WARNING};
 use picket_core::config::{Config, LockProvider};
 use picket_core::ports::{OuterGrant, OuterLock, PortResult};
 use picket_core::scope::Scope;
@@ -48,7 +48,7 @@ pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLocking<Config
 fn redis(config: &Config, settings: LockSettings) -> anyhow::Result<ConfiguredLock> {
     let locks = &config.orchestration.distributed_locks;
     tracing::info!(url = locks.redis.url, prefix = locks.key_prefix, "every claim needs an outer lock on Redis");
-    tracing::warn!("{WEAKER_PROMISE}");
+    tracing::warn!("{WEAK_GUARANTEE_WARNING}");
     Ok(ConfiguredLock::Redis(RedisLock::new(&locks.redis.url, &Access::read(&locks.redis.access)?, settings)?))
 }
 

@@ -8,7 +8,7 @@ use picket_adapters::nats::JetStreamBus;
 use picket_adapters::work_report::{BusReporter, measure};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Config;
-use picket_core::parts::{Part, PartReport, PartState, PartsView, Roll, Standing};
+use picket_core::parts::{Part, PartReport, PartState, PartsView, HealthTracker, PartHealth};
 use picket_core::ports::{Bus as _, PortError, PortResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ fn instance() -> String {
 #[must_use]
 pub fn listen(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient) -> PartsView {
     let clock = wiring.clock;
-    let mut roll = Roll::new(expected(&wiring.config), wall_clock());
+    let mut roll = HealthTracker::new(expected(&wiring.config), wall_clock());
     let (sender, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
@@ -80,9 +80,9 @@ pub fn listen(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient
             let (reports, members) =
                 tokio::join!(with_timeout(bus.latest(PartReport::TOPIC_PREFIX, roll.revision())), with_timeout(coordinator.members()));
             let now = wall_clock();
-            roll.hear_bus(reports.ok().as_deref(), now);
+            roll.record_bus_poll(reports.ok().as_deref(), now);
             if let Ok(members) = members {
-                roll.hear_members(&members, now);
+                roll.record_members(&members, now);
             }
             let states = roll.states(now);
             states.iter().for_each(publish);
@@ -97,8 +97,8 @@ fn publish(state: &PartState) {
     if let Some(at) = state.succeeded_at {
         measure(&state.part, at);
     }
-    if state.standing != Standing::Unknown {
-        let working = if state.standing.is_trouble() { 0.0 } else { 1.0 };
+    if state.standing != PartHealth::Unknown {
+        let working = if state.standing.is_unhealthy() { 0.0 } else { 1.0 };
         metrics::gauge!("picket_part_working", "part" => state.part.to_string()).set(working);
     }
 }

@@ -46,7 +46,7 @@ impl Transport for PrometheusConnection {
         match self {
             Self::Address(transport) => transport.get(path, parameters).await,
             Self::Service(objects, at) => {
-                let (status, body) = objects.ask_service(at, path, parameters, ANSWER_BYTES_MAX).await?;
+                let (status, body) = objects.get_from_service(at, path, parameters, ANSWER_BYTES_MAX).await?;
                 Ok(Reply { status, body })
             }
         }

@@ -5,7 +5,7 @@ use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus as _, PortResult};
 use picket_core::signal::clean_token;
 use picket_core::time::Timestamp;
-use picket_detection::{Lost, Unattributed};
+use picket_detection::{UnattributedSignals, Unattributed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -46,7 +46,7 @@ impl Publisher {
     pub async fn publish(
         &mut self,
         bus: &JetStreamBus,
-        lost: impl Iterator<Item = (&ClusterName, Lost)>,
+        lost: impl Iterator<Item = (&ClusterName, UnattributedSignals)>,
         now: Timestamp,
     ) -> PortResult<()> {
         if self.at.is_some_and(|at| at.elapsed() < PUBLISH_INTERVAL) {
@@ -66,9 +66,9 @@ impl Publisher {
     }
 }
 
-fn by_cluster<'a>(lost: impl Iterator<Item = (&'a ClusterName, Lost)>, now: Timestamp) -> BTreeMap<ClusterName, Vec<Sender>> {
+fn by_cluster<'a>(lost: impl Iterator<Item = (&'a ClusterName, UnattributedSignals)>, now: Timestamp) -> BTreeMap<ClusterName, Vec<Sender>> {
     let mut clusters: BTreeMap<ClusterName, Vec<Sender>> = BTreeMap::new();
-    for (cluster, Lost { sender, reason, signals, last }) in lost {
+    for (cluster, UnattributedSignals { sender, reason, signals, last }) in lost {
         let labels = [("cluster", cluster.to_string()), ("sender", sender.clone()), ("reason", reason.as_str().to_owned())];
         metrics::counter!("picket_unattributed_signals_total", &labels).absolute(signals);
         // Metrics of nodes belong to no workload by design, so they need no fix.
@@ -94,13 +94,13 @@ pub async fn read(bus: &JetStreamBus) -> PortResult<Vec<Sender>> {
 mod tests {
     use super::*;
 
-    fn senders(all: Vec<Lost>, now: Timestamp) -> Vec<Sender> {
+    fn senders(all: Vec<UnattributedSignals>, now: Timestamp) -> Vec<Sender> {
         let east = ClusterName::from("east");
         by_cluster(all.into_iter().map(|lost| (&east, lost)), now).remove(&east).unwrap_or_default()
     }
 
-    fn lost(sender: &str, reason: Unattributed, signals: u64) -> Lost {
-        Lost { sender: sender.to_owned(), reason, signals, last: Timestamp(0) }
+    fn lost(sender: &str, reason: Unattributed, signals: u64) -> UnattributedSignals {
+        UnattributedSignals { sender: sender.to_owned(), reason, signals, last: Timestamp(0) }
     }
 
     #[test]

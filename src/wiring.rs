@@ -136,7 +136,7 @@ fn api(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::Result<A
         file => Some(picket_token_file::read_text(file).with_context(|| format!("{file}: cannot be read"))?),
     };
     let access = ClusterAccess { url: cluster.api_url.clone(), token: String::new(), ca_pem };
-    Ok(ApiObjects::new(client(&access)?, timeout_ms).showing(TokenFile::open(token_file)?))
+    Ok(ApiObjects::new(client(&access)?, timeout_ms).with_token(TokenFile::open(token_file)?))
 }
 
 /// Creates a cluster reader with read-only credentials.

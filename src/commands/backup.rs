@@ -120,7 +120,7 @@ fn begin(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
         from_cluster: options.from_cluster.clone(),
         at: wiring.now()(),
     };
-    let founded = backup::found(backup::read(file)?, &group).with_context(|| format!("nothing was restored from {}", file.display()))?;
+    let founded = backup::restore(backup::read(file)?, &group).with_context(|| format!("nothing was restored from {}", file.display()))?;
     if options.json {
         return super::print_json(&founded);
     }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, bail};
 use picket_core::config::Span;
 use picket_core::ports::PortError;
 use picket_store::{
-    Answer, AnyStore, CopiedTable, KeeperStatus, NEWEST, Place, PostgresStore, Question, SUBJECT, SqliteStore, Store as _, TableStatus, utc,
+    Answer, AnyStore, CopiedTable, OwnerStatus, NEWEST, StoreLocation, PostgresStore, Question, SUBJECT, SqliteStore, Store as _, TableStatus, utc,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -90,7 +90,7 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
 
 async fn migrate(wiring: &Wiring, to: i64, json: bool) -> anyhow::Result<()> {
     let place = store::place(wiring)?;
-    if let Place::File(path) = &place
+    if let StoreLocation::File(path) = &place
         && !path.exists()
     {
         bail!("{}: there is no store yet; the dashboard creates it", path.display());
@@ -108,7 +108,7 @@ async fn migrate(wiring: &Wiring, to: i64, json: bool) -> anyhow::Result<()> {
 }
 
 async fn copy(wiring: &Wiring, from: Option<&Path>, json: bool) -> anyhow::Result<()> {
-    let Place::Server(settings) = store::place(wiring)? else { bail!("store.url names no PostgreSQL database to copy to") };
+    let StoreLocation::Server(settings) = store::place(wiring)? else { bail!("store.url names no PostgreSQL database to copy to") };
     let from = from.map_or_else(|| store::file(wiring), Path::to_path_buf);
     if !from.exists() {
         bail!("{}: there is no store", from.display());
@@ -125,7 +125,7 @@ async fn copy(wiring: &Wiring, from: Option<&Path>, json: bool) -> anyhow::Resul
     Ok(())
 }
 
-fn show(status: &KeeperStatus) -> anyhow::Result<()> {
+fn show(status: &OwnerStatus) -> anyhow::Result<()> {
     println!("{}", status.place);
     if let Some(store) = &status.store {
         println!("schema version {} of {}, {}", store.schema, status.schema_newest, size(store.size_bytes));

@@ -6,7 +6,7 @@ use crate::roles::pager::Pager;
 use picket_adapters::clock::RunClock;
 use picket_adapters::nats::{JetStreamBus, StreamSettings, server};
 use picket_adapters::otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
-use picket_adapters::replay::{Played, Recording, Target, open, play};
+use picket_adapters::replay::{ReplayProgress, Recording, Target, open, play};
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ledger::EntryState;
@@ -112,7 +112,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         let before = bar.position();
         let progress = bar.clone();
         let playing =
-            play(recording, &target, &http, &clock, clock.now(), move |played: Played| progress.set_position(before + played.points));
+            play(recording, &target, &http, &clock, clock.now(), move |played: ReplayProgress| progress.set_position(before + played.points));
         tokio::pin!(playing);
         while in_time() {
             tokio::select! {

@@ -96,7 +96,7 @@ async fn follow(mut deliveries: DeliveryWatch, clock: Arc<dyn Fn() -> Timestamp 
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        for news in deliveries.look(clock()).await {
+        for news in deliveries.poll(clock()).await {
             tracing::warn!("{news}");
         }
     }

@@ -134,7 +134,7 @@ async fn refresh_rules(early: EarlyRules<EarlyPolicy>, coordinator: CoordinatorC
                 known = coordinator.policy().await.ok().or(known);
             }
             if let Some(policy) = &known {
-                early.learn(kind, policy, status.phases.get(&kind).map_or(Phase::Observe, |phase| phase.state.phase));
+                early.update(kind, policy, status.phases.get(&kind).map_or(Phase::Observe, |phase| phase.state.phase));
             }
         }
         tokio::time::sleep(RULES_EVERY).await;

@@ -8,7 +8,7 @@ use picket_adapters::otlp::service_of_alert;
 use picket_chatops::answers::answerer::Pace;
 use picket_chatops::approver::PerPerson;
 use picket_chatops::people::PersonName;
-use picket_chatops::service::{Answering, ChatOps, Clocks};
+use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
 use picket_chatops::settings::ChatOpsSettings;
 use picket_chatops::wall_clock;
 use picket_coordinator::tls::Identity;
@@ -49,13 +49,13 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
 pub fn connect_to_bus(wiring: &Wiring, chat: Chat, parts: PartsView, bus: JetStreamBus) -> anyhow::Result<Chat> {
     let reporter = parts::reporter(wiring, Part::Chat, Some(bus.clone()));
     let identity = Identity::read(wiring.pki(), &Principal::Dashboard)?;
-    let answering = Answering {
+    let answering = AnswerContext {
         bus: bus.clone(),
         service_of: Arc::new(service_of_alert),
         signer_of: Arc::new(move |statement, signature| identity.signer_of(statement, signature).map_err(|error| error.to_string())),
         pace: Pace::default(),
     };
-    let chat = chat.telling_of(parts, FAILURE_GRACE_PERIOD).telling_of_problems(pages::listen(bus)).reporting(Arc::new(reporter));
+    let chat = chat.with_parts(parts, FAILURE_GRACE_PERIOD).with_problems(pages::listen(bus)).reporting(Arc::new(reporter));
     Ok(chat.answering(answering))
 }
 

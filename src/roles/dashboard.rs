@@ -35,7 +35,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     let health = parts::listen(wiring, bus.clone(), reader.clone());
     let (store_bus, ledger) = (bus.clone(), reader.clone());
     let chat = chat.map(|chat| chat::connect_to_bus(wiring, chat, health.clone(), bus.clone())).transpose()?;
-    let dashboard = dashboard.among(health, Arc::new(parts::reporter(wiring, Part::Dashboard, Some(bus.clone()))));
+    let dashboard = dashboard.with_parts(health, Arc::new(parts::reporter(wiring, Part::Dashboard, Some(bus.clone()))));
     let page = dashboard.run(Arc::new(reader), human, Arc::new(bus), wiring.now(), super::shutdown_signal());
     let (page, chat, ()) = tokio::join!(page, chat::run(wiring, chat), store::run(wiring, place, identity, &store_bus, &ledger));
     page?;

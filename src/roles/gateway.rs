@@ -97,7 +97,7 @@ impl<I: TelemetryIngestor, R: WorkReporter> TelemetryIngestor for ReportingInges
     async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let published = self.ingestor.ingest(batches).await;
-        self.reporter.stepped(published.as_ref().copied());
+        self.reporter.record_step(published.as_ref().copied());
         published
     }
 }
@@ -117,9 +117,9 @@ impl<I, R: WorkReporter> ReportingIngestor<I, R> {
     fn report_health(&self, before: u64, is_serving: bool) -> u64 {
         let requests = self.requests.load(Ordering::Relaxed);
         if !is_serving {
-            self.reporter.stepped(Err(&PortError::Unavailable { what: "a listener of the gateway".into(), why: "it has ended".into() }));
+            self.reporter.record_step(Err(&PortError::Unavailable { what: "a listener of the gateway".into(), why: "it has ended".into() }));
         } else if requests == before {
-            self.reporter.stepped(Ok(()));
+            self.reporter.record_step(Ok(()));
         }
         requests
     }
@@ -134,7 +134,7 @@ mod tests {
     struct RecordingReporter(Mutex<Vec<bool>>);
 
     impl WorkReporter for RecordingReporter {
-        fn stepped(&self, outcome: Result<(), &PortError>) {
+        fn record_step(&self, outcome: Result<(), &PortError>) {
             self.0.lock().unwrap().push(outcome.is_ok());
         }
     }

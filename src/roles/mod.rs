@@ -55,7 +55,7 @@ pub async fn drive(every_ms: u64, reporter: &dyn WorkReporter, mut step: impl As
             done = step() => {
                 let result = if done.is_ok() { "ok" } else { "failed" };
                 metrics::counter!("picket_steps_total", "result" => result).increment(1);
-                reporter.stepped(done.as_ref().copied());
+                reporter.record_step(done.as_ref().copied());
                 backoff.after(done)
             }
         };

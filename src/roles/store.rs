@@ -4,11 +4,11 @@
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use futures::StreamExt as _;
-use picket_adapters::nats::{AskedQuestion, JetStreamBus};
+use picket_adapters::nats::{IncomingQuestion, JetStreamBus};
 use picket_coordinator::tls::Identity;
 use picket_core::config::VectorDb;
 use picket_core::ports::Coordinator;
-use picket_store::{Answer, AnyStore, Follower, Journal, Keeper, Place, PostgresSettings, Question, Retention, SUBJECT};
+use picket_store::{Answer, AnyStore, Follower, Journal, StoreOwner, StoreLocation, PostgresSettings, Question, Retention, SUBJECT};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,9 +29,9 @@ const RESUBSCRIBE_DELAY: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// Returns an error if `store.url`, its password file or its CA file cannot be used.
-pub fn place(wiring: &Wiring) -> anyhow::Result<Place> {
+pub fn place(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
     let settings = &wiring.config.store;
-    let file = || Ok(Place::File(file(wiring)));
+    let file = || Ok(StoreLocation::File(file(wiring)));
     let with_vectors = |server: PostgresSettings| match wiring.config.diagnostics.rag.vector_db {
         VectorDb::Pgvector => server.creating_pgvector(),
         VectorDb::Memory => server,
@@ -40,13 +40,13 @@ pub fn place(wiring: &Wiring) -> anyhow::Result<Place> {
         let password = Some(&settings.password_file).filter(|file| !file.is_empty()).map(|file| crate::wiring::secret(file)).transpose()?;
         let ca_file = Some(Path::new(&settings.ca_file)).filter(|file| !file.as_os_str().is_empty());
         let server = PostgresSettings::new(&settings.url, password.as_deref(), ca_file);
-        return Ok(Place::Server(Box::new(with_vectors(server.map_err(anyhow::Error::msg).context("store.url")?))));
+        return Ok(StoreLocation::Server(Box::new(with_vectors(server.map_err(anyhow::Error::msg).context("store.url")?))));
     }
     // Records of simulated clusters must not be mixed with records of real clusters.
     let is_simulated = wiring.config.mesh.clusters.iter().any(|cluster| cluster.simulated);
     let Some(url) = std::env::var(DATABASE_VARIABLE).ok().filter(|url| !url.is_empty() && !is_simulated) else { return file() };
     match PostgresSettings::new(&url, None, None) {
-        Ok(server) => Ok(Place::Server(Box::new(with_vectors(server)))),
+        Ok(server) => Ok(StoreLocation::Server(Box::new(with_vectors(server)))),
         Err(why) => {
             // The variable may be meant for another program.
             tracing::warn!(why, "{DATABASE_VARIABLE} is not a usable PostgreSQL URL; using a file for the store");
@@ -68,33 +68,33 @@ fn folder(wiring: &Wiring) -> PathBuf {
 /// Runs the store until the process should exit. Errors of the store never stop the dashboard.
 ///
 /// `identity` checks the signatures of people who confirm runbooks.
-pub async fn run(wiring: &Wiring, place: Place, identity: Identity, bus: &JetStreamBus, ledger: &impl Coordinator) {
+pub async fn run(wiring: &Wiring, place: StoreLocation, identity: Identity, bus: &JetStreamBus, ledger: &impl Coordinator) {
     let settings = &wiring.config.store;
     let retention = Retention { decisions_ms: settings.keep_decisions.ms(), incidents_ms: settings.keep_incidents.ms() };
     let journal = Journal::new(folder(wiring).join("waiting.jsonl"), JOURNAL_BYTES_MAX);
     tracing::info!(%place, "the store keeps decisions, incidents and runbooks");
-    if wiring.config.diagnostics.rag.vector_db == VectorDb::Pgvector && matches!(place, Place::File(_)) {
+    if wiring.config.diagnostics.rag.vector_db == VectorDb::Pgvector && matches!(place, StoreLocation::File(_)) {
         tracing::warn!(
             "diagnostics.rag.vector_db is pgvector, but the store is not a PostgreSQL database: runbooks are searched without an index"
         );
     }
     let signer_of = move |statement: &[u8], signature: &str| identity.signer_of(statement, signature).map_err(|error| error.to_string());
     let store = AnyStore::at(place.clone(), wiring.now());
-    let keeper = Keeper::new(store, place.to_string(), retention, journal, wiring.now(), Arc::new(signer_of));
+    let owner = StoreOwner::new(store, place.to_string(), retention, journal, wiring.now(), Arc::new(signer_of));
     let mut follower = Follower::default();
     tokio::select! {
-        () = super::drive(STEP_MS, &(), async || follower.step(ledger, bus, &keeper).await) => {}
-        () = answer_all(&keeper, bus) => {}
-        () = prune(&keeper) => {}
+        () = super::drive(STEP_MS, &(), async || follower.step(ledger, bus, &owner).await) => {}
+        () = answer_all(&owner, bus) => {}
+        () = prune(&owner) => {}
     }
 }
 
-async fn answer_all(keeper: &Keeper<AnyStore>, bus: &JetStreamBus) {
+async fn answer_all(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
     loop {
         match bus.questions(SUBJECT).await {
             Ok(questions) => {
                 let asked = futures::stream::unfold(questions, async |mut questions| Some((questions.next().await?, questions)));
-                asked.for_each_concurrent(ANSWERS_AT_ONCE, |asked| answer(keeper, asked)).await;
+                asked.for_each_concurrent(ANSWERS_AT_ONCE, |asked| answer(owner, asked)).await;
             }
             Err(error) => tracing::warn!(%error, "failed to subscribe to store requests"),
         }
@@ -102,9 +102,9 @@ async fn answer_all(keeper: &Keeper<AnyStore>, bus: &JetStreamBus) {
     }
 }
 
-async fn answer(keeper: &Keeper<AnyStore>, asked: AskedQuestion) {
+async fn answer(owner: &StoreOwner<AnyStore>, asked: IncomingQuestion) {
     let answer = match serde_json::from_slice::<Question>(&asked.text) {
-        Ok(question) => keeper.answer(&question).await,
+        Ok(question) => owner.answer(&question).await,
         Err(error) => Answer::Failed { why: format!("this release does not support the request: {error}") },
     };
     let text = serde_json::to_vec(&answer).expect("answers are plain data");
@@ -113,12 +113,12 @@ async fn answer(keeper: &Keeper<AnyStore>, asked: AskedQuestion) {
     }
 }
 
-async fn prune(keeper: &Keeper<AnyStore>) {
+async fn prune(owner: &StoreOwner<AnyStore>) {
     let mut hours = tokio::time::interval(PRUNE_EVERY);
     hours.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         hours.tick().await;
-        if let Err(error) = keeper.prune().await {
+        if let Err(error) = owner.prune().await {
             tracing::warn!(%error, "failed to prune old records; retrying in an hour");
         }
     }

@@ -27,7 +27,7 @@ impl<R: WorkReporter> WithWriteAccess<R> {
         questions.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             questions.tick().await;
-            self.note(cluster.takes_credentials().await);
+            self.note(cluster.check_credentials().await);
         }
     }
 
@@ -37,9 +37,9 @@ impl<R: WorkReporter> WithWriteAccess<R> {
 }
 
 impl<R: WorkReporter> WorkReporter for WithWriteAccess<R> {
-    fn stepped(&self, outcome: Result<(), &PortError>) {
+    fn record_step(&self, outcome: Result<(), &PortError>) {
         let last_error = self.last_error.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        self.reporter.stepped(outcome.and(last_error.as_ref().map_or(Ok(()), Err)));
+        self.reporter.record_step(outcome.and(last_error.as_ref().map_or(Ok(()), Err)));
     }
 }
 
@@ -51,7 +51,7 @@ mod tests {
     struct RecordingReporter(Mutex<Vec<bool>>);
 
     impl WorkReporter for &RecordingReporter {
-        fn stepped(&self, outcome: Result<(), &PortError>) {
+        fn record_step(&self, outcome: Result<(), &PortError>) {
             self.0.lock().unwrap().push(outcome.is_ok());
         }
     }
@@ -60,12 +60,12 @@ mod tests {
     fn reports_failure_while_token_is_refused() {
         let heard = RecordingReporter::default();
         let reporter = WithWriteAccess::new(&heard);
-        reporter.stepped(Ok(()));
+        reporter.record_step(Ok(()));
         reporter.note(Err(PortError::Unavailable { what: "access review".into(), why: "the API server refuses the token".into() }));
-        reporter.stepped(Ok(()));
+        reporter.record_step(Ok(()));
         reporter.note(Ok(()));
-        reporter.stepped(Ok(()));
-        reporter.stepped(Err(&PortError::Timeout { what: "a step".into() }));
+        reporter.record_step(Ok(()));
+        reporter.record_step(Err(&PortError::Timeout { what: "a step".into() }));
         assert_eq!(*heard.0.lock().unwrap(), [true, false, true, false]);
     }
 }

@@ -10,7 +10,7 @@ use axum::extract::{Path, RawQuery};
 use axum::routing::get;
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
-use picket_loadtest::faults::{FaultKind, FaultPlan, RemedyLuck};
+use picket_loadtest::faults::{FaultKind, FaultPlan, RemedyOutcome};
 use picket_loadtest::kubernetes_api::{ApiTokens, router_with_admin};
 use picket_loadtest::parameters::SimParameters;
 use serde_json::{Value, json};
@@ -49,7 +49,7 @@ fn fault((kind, service, _): &(FaultKind, &str, &[&str])) -> FaultPlan {
         service: service.rsplit('/').next().unwrap().to_owned(),
         onset_s: (PAST_S + ONSET_AFTER_S) as f64,
         natural_s: 3_600.0,
-        luck: RemedyLuck::Works,
+        luck: RemedyOutcome::Works,
         slow_s: 0.0,
         person_after_s: 3_600.0,
         strength: 1.0,

@@ -323,7 +323,7 @@ async fn follow<C: Coordinator>(mut follower: Follower<C>, queues: &[Arc<Channel
         let followed = follower.step().await;
         // Following the ledger is a success only if the messages can be sent too.
         let last_error = queues.iter().find_map(|queue| queue.last_error());
-        reporter.stepped(followed.as_ref().copied().and_then(|()| last_error.as_ref().map_or(Ok(()), Err)));
+        reporter.record_step(followed.as_ref().copied().and_then(|()| last_error.as_ref().map_or(Ok(()), Err)));
         let Err(error) = followed else {
             failures = 0;
             continue;

@@ -11,7 +11,7 @@ use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Outcome;
-use picket_core::parts::{PartState, Standing};
+use picket_core::parts::{PartState, PartHealth};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 
@@ -63,15 +63,15 @@ impl Summary {
     pub fn part(state: &PartState) -> Self {
         let title = state.part.title();
         let how = match state.standing {
-            Standing::Working => "works again",
-            Standing::Failing => "is failing",
-            Standing::Silent => "is silent",
-            Standing::Unheard => "has not reported yet",
-            Standing::Unknown => "is in an unknown state",
+            PartHealth::Working => "works again",
+            PartHealth::Failing => "is failing",
+            PartHealth::Silent => "is silent",
+            PartHealth::Unheard => "has not reported yet",
+            PartHealth::Unknown => "is in an unknown state",
         };
         let mut facts = Vec::new();
         let mut body = String::new();
-        if state.standing.is_trouble() {
+        if state.standing.is_unhealthy() {
             body = format!("Until it works again, {}.", state.part.missing());
             facts.extend(state.succeeded_at.map(|at| ("Last success", words::time_of_day(at))));
             facts.extend(state.failure.as_ref().map(|failure| ("Last error", clean(&failure.why, FACT_CHARS_MAX))));

@@ -99,7 +99,7 @@ impl<C: Coordinator, B: Bus> Poller<C, B> {
             Ok(records) => merge_unattributed(polled, &mut cursor.unattributed, records),
             Err(error) => fault = fault.or(Some(error)),
         }
-        self.reporter.stepped(fault.as_ref().map_or(Ok(()), Err));
+        self.reporter.record_step(fault.as_ref().map_or(Ok(()), Err));
         polled.fault =
             fault.map(|error| format!("Data may be out of date: {error}. Updates resume automatically.")).unwrap_or_default();
     }

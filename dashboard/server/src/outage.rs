@@ -5,7 +5,7 @@
 
 use crate::project::PolledState;
 use crate::wire;
-use picket_core::parts::{Part, PartState, Standing, span};
+use picket_core::parts::{Part, PartState, PartHealth, span};
 use picket_core::time::Timestamp;
 
 /// Maximum number of parts named in the headline; the strip at the top of the page names all of
@@ -47,7 +47,7 @@ pub fn sentence(polled: &PolledState, now: Timestamp) -> String {
     // not reported separately.
     let is_known = !sentences.is_empty();
     let is_news =
-        |state: &&PartState| state.part != Part::Bus && state.standing.is_trouble() && !(is_known && state.standing == Standing::Failing);
+        |state: &&PartState| state.part != Part::Bus && state.standing.is_unhealthy() && !(is_known && state.standing == PartHealth::Failing);
     let trouble: Vec<&PartState> = polled.parts.iter().filter(is_news).collect();
     match trouble.as_slice() {
         [] => {}
@@ -66,8 +66,8 @@ fn state_label(state: &PartState, now: Timestamp) -> String {
     let title = state.part.title();
     let age = state.since().map(|since| format!(" for {}", minutes(now.since_ms(since)))).unwrap_or_default();
     match state.standing {
-        Standing::Failing => format!("{title} has been failing{age}"),
-        Standing::Unheard => format!("{title} has not reported yet"),
+        PartHealth::Failing => format!("{title} has been failing{age}"),
+        PartHealth::Unheard => format!("{title} has not reported yet"),
         _ => format!("{title} has been silent{age}"),
     }
 }
@@ -84,7 +84,7 @@ fn minutes(ms: i64) -> String {
 #[must_use]
 pub fn parts(states: &[PartState]) -> Vec<wire::Part> {
     let part = |state: &PartState| {
-        let is_trouble = state.standing.is_trouble();
+        let is_trouble = state.standing.is_unhealthy();
         wire::Part {
             id: state.part.to_string(),
             title: state.part.title(),
@@ -104,7 +104,7 @@ pub fn parts(states: &[PartState]) -> Vec<wire::Part> {
 /// Marks the clusters whose freshness is unknown because a part that would report it does not work.
 #[must_use]
 pub fn mark_unknown(mut freshness: wire::Freshness, polled: &PolledState) -> wire::Freshness {
-    let is_down = |part: &Part| polled.parts.iter().any(|state| state.part == *part && state.standing.is_trouble());
+    let is_down = |part: &Part| polled.parts.iter().any(|state| state.part == *part && state.standing.is_unhealthy());
     let all = polled.coordinator.is_old || polled.bus.is_old || is_down(&Part::Gateway);
     for cluster in &mut freshness.clusters {
         cluster.unknown = all || is_down(&Part::Observer { cluster: cluster.cluster.as_str().into() });
@@ -119,7 +119,7 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_767_600_000_000);
 
-    fn state(part: Part, standing: Standing, silent_s: i64) -> PartState {
+    fn state(part: Part, standing: PartHealth, silent_s: i64) -> PartState {
         PartState { part, standing, succeeded_at: Some(NOW.plus_ms(-silent_s * 1000)), failure: None, instance: "host:1".into() }
     }
 
@@ -130,20 +130,20 @@ mod tests {
     #[test]
     fn names_silent_component_and_impact() {
         let sre = Part::Agent { kind: AgentKind::Sre };
-        assert_eq!(outage_text(vec![state(sre.clone(), Standing::Working, 1), state(Part::Gateway, Standing::Unknown, 500)]), "");
+        assert_eq!(outage_text(vec![state(sre.clone(), PartHealth::Working, 1), state(Part::Gateway, PartHealth::Unknown, 500)]), "");
         assert_eq!(
-            outage_text(vec![state(sre.clone(), Standing::Silent, 130)]),
+            outage_text(vec![state(sre.clone(), PartHealth::Silent, 130)]),
             "The SRE agent has been silent for 2 min: new faults are not found."
         );
-        let failing = outage_text(vec![state(Part::Observer { cluster: "east".into() }, Standing::Failing, 40)]);
+        let failing = outage_text(vec![state(Part::Observer { cluster: "east".into() }, PartHealth::Failing, 40)]);
         assert!(failing.starts_with("The observer of east has been failing for less than a minute: east is not watched"), "{failing}");
-        let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard].map(|part| state(part, Standing::Silent, 60)).to_vec();
+        let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard].map(|part| state(part, PartHealth::Silent, 60)).to_vec();
         assert_eq!(outage_text(many), "4 parts of Picket do not work: gateway, SRE agent, chat and 1 more.");
     }
 
     #[test]
     fn omits_failures_caused_by_coordinator_outage() {
-        let parts = vec![state(Part::Chat, Standing::Failing, 300), state(Part::Gateway, Standing::Silent, 300)];
+        let parts = vec![state(Part::Chat, PartHealth::Failing, 300), state(Part::Gateway, PartHealth::Silent, 300)];
         let coordinator = LastResponse { at: Some(NOW.plus_ms(-300_000)), is_old: true };
         let said = sentence(&PolledState { parts, coordinator, ..PolledState::default() }, NOW);
         assert!(said.starts_with("The coordinator has not answered for 5 min:") && said.contains("The gateway has been silent"), "{said}");
@@ -159,8 +159,8 @@ mod tests {
         };
         let with = |parts| PolledState { parts, ..PolledState::default() };
         assert_eq!(unknown(&with(vec![])), [false, false]);
-        assert_eq!(unknown(&with(vec![state(Part::Observer { cluster: "west".into() }, Standing::Silent, 60)])), [false, true]);
-        assert_eq!(unknown(&with(vec![state(Part::Gateway, Standing::Silent, 60)])), [true, true]);
+        assert_eq!(unknown(&with(vec![state(Part::Observer { cluster: "west".into() }, PartHealth::Silent, 60)])), [false, true]);
+        assert_eq!(unknown(&with(vec![state(Part::Gateway, PartHealth::Silent, 60)])), [true, true]);
         let old = LastResponse { at: Some(NOW), is_old: true };
         assert_eq!(unknown(&PolledState { bus: old, ..PolledState::default() }), [true, true]);
         assert_eq!(unknown(&PolledState { coordinator: old, ..PolledState::default() }), [true, true]);

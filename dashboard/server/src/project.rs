@@ -118,7 +118,7 @@ fn safety(polled: &PolledState, rule: &GateRule) -> Safety {
     Safety {
         violations: Invariant::ALL
             .into_iter()
-            .map(|i| InvariantCount { id: i.as_str().to_owned(), says: i.says().to_owned(), count: count(i) })
+            .map(|i| InvariantCount { id: i.as_str().to_owned(), says: i.statement().to_owned(), count: count(i) })
             .collect(),
         stop: status
             .map(|s| Stop {

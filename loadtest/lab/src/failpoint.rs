@@ -12,7 +12,7 @@ use picket_core::claim::ClaimedAction;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
 use picket_core::ids::{EntryId, RequestId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{AuditLog, Before, Coordinator, Journal, JournalEntry, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{AuditLog, TargetSnapshot, Coordinator, Journal, JournalEntry, PortResult, Proof, RemediationExecutor};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
@@ -93,19 +93,19 @@ impl<C: Coordinator> Coordinator for FailpointPort<C> {
 }
 
 impl<X: RemediationExecutor> RemediationExecutor for FailpointPort<X> {
-    async fn prepare(&self, work: &Work) -> PortResult<Before> {
+    async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let before = self.port.prepare(work).await?;
         self.after("read");
         Ok(before)
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
         let receipt = self.port.execute(claimed, before, now).await?;
         self.after("written");
         Ok(receipt)
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
         self.port.prove(entry, token, work, before, now).await
     }
 

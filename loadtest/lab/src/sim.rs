@@ -102,7 +102,7 @@ fn print(summary: &Summary) -> std::io::Result<()> {
     writeln!(out, "{seeds} seeds, {steps} steps, {entries} log entries, {answered} of {calls} calls answered")?;
     writeln!(out, "injected faults and other events: {}", serde_json::to_string(happened)?)?;
     for (invariant, count) in summary.violations.iter().filter(|(_, count)| **count > 0) {
-        writeln!(out, "{} violated in {count} seeds: {}", invariant.as_str(), invariant.says())?;
+        writeln!(out, "{} violated in {count} seeds: {}", invariant.as_str(), invariant.statement())?;
     }
     for (what, count) in &summary.other {
         writeln!(out, "{what} violated in {count} seeds")?;

@@ -3,7 +3,7 @@
 
 use crate::demo::Layout;
 use anyhow::Context as _;
-use picket::roles::asked_to_end;
+use picket::roles::shutdown_signal;
 use picket::wiring::{Wiring, secret};
 use picket_core::ids::ClusterName;
 use picket_loadtest::kubernetes_api::ApiTokens;
@@ -60,6 +60,6 @@ pub async fn run(wiring: &Wiring, options: &SimulatorOptions, config_file: &Path
         plans: schedule(scenario, options.seed, &names, options.duration_s as f64, WARMUP_S),
         parameters: scenario.parameters(),
     };
-    picket_loadtest::process::run(config, asked_to_end()).await?;
+    picket_loadtest::process::run(config, shutdown_signal()).await?;
     Ok(())
 }

@@ -3,7 +3,7 @@
 use crate::emitters::Emitter;
 use crate::faults::{FaultClass, FaultKind};
 use crate::truth::{Remedier, TruthRecord};
-use picket_core::calibration::{Judged, brier_score, expected_calibration_error};
+use picket_core::calibration::{JudgedConfidence, brier_score, expected_calibration_error};
 use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Diagnosis, Verdict};
@@ -106,7 +106,7 @@ pub struct Report {
     pub brier: Option<f64>,
     /// The posterior and correctness of every named cause. Calibrators are fitted to this data.
     #[serde(default)]
-    pub judged: Vec<Judged>,
+    pub judged: Vec<JudgedConfidence>,
 
     /// Catalogued faults injected.
     pub catalogued: u64,
@@ -231,8 +231,8 @@ struct Tally {
     waste_found: u64,
     waste_remedied: u64,
     recovered_by: RecoveredBy,
-    calibration: Vec<Judged>,
-    judged: Vec<Judged>,
+    calibration: Vec<JudgedConfidence>,
+    judged: Vec<JudgedConfidence>,
     by_kind: BTreeMap<FaultKind, KindRow>,
     notes: Vec<String>,
 }
@@ -265,10 +265,10 @@ impl Tally {
         let named = diagnoses.iter().filter(|d| matches!(d.verdict, Verdict::Cause { .. })).min_by_key(|d| d.at);
         let right = named.is_some_and(|d| is_right(truth, &d.verdict));
         let acted = seen.ledger.iter().any(|entry| acted_in(truth, entry, &truth.right_services, self.grace_ms));
-        self.calibration.extend(named.map(|d| Judged { confidence: d.confidence, right }));
+        self.calibration.extend(named.map(|d| JudgedConfidence { confidence: d.confidence, right }));
         // The named cause is the first in the ranking.
         let posterior = |d: &Diagnosis| d.ranking.first().map_or(d.confidence, |candidate| candidate.probability);
-        self.judged.extend(named.map(|d| Judged { confidence: posterior(d), right }));
+        self.judged.extend(named.map(|d| JudgedConfidence { confidence: posterior(d), right }));
         let row = self.by_kind.entry(truth.kind).or_default();
         row.injected += 1;
         row.detected += u64::from(found_at.is_some());

@@ -113,7 +113,7 @@ mod tests {
     use picket_core::claim::ClaimRequest;
     use picket_core::ids::{AgentKind, ServiceId};
     use picket_core::outcome::ObjectRef;
-    use picket_core::ports::Before;
+    use picket_core::ports::TargetSnapshot;
     use picket_core::proposal::{Proposal, Work};
     use picket_core::severity::Severity;
     use picket_core::time::Timestamp;
@@ -141,7 +141,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let scope = Scope::Namespace("east".into(), "shop".into());
         let service = ServiceId::new("east", "shop", "cart");
-        let before = Before { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::Value::Null };
+        let before = TargetSnapshot { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::Value::Null };
         let work = Work::Do { action: Action { service, remediation: Remediation::RolloutRestart } };
         let entry = JournalEntry {
             claim: ClaimRequest {

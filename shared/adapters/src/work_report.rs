@@ -45,7 +45,7 @@ impl BusReporter {
 }
 
 impl WorkReporter for BusReporter {
-    fn stepped(&self, outcome: Result<(), &PortError>) {
+    fn record_step(&self, outcome: Result<(), &PortError>) {
         let now = wall_clock();
         self.newest.send_modify(|report| {
             report.note(outcome, now);

@@ -1,7 +1,7 @@
 use super::{MiniLm, model};
 use picket_core::ports::{Embedder as _, PortError};
 use picket_diagnosis::{Retriever, shipped};
-use picket_evaluation::retrieval::{documents, evaluate, harder, questions};
+use picket_evaluation::retrieval::{documents, evaluate, strip_alert_name, questions};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ fn alerts_without_names_find_their_runbooks() {
         return;
     }
     let Some(embedder) = located() else { return };
-    let corpus = documents(&set.join("documents.jsonl.xz")).unwrap().iter().map(harder).collect();
+    let corpus = documents(&set.join("documents.jsonl.xz")).unwrap().iter().map(strip_alert_name).collect();
     let asked = questions(&set.join("queries-dev.jsonl"), true).unwrap();
     let retriever = Retriever::new(corpus, Some(Arc::new(embedder))).unwrap();
     let report = evaluate(&retriever, &asked, || 0.0, |_, _| ()).unwrap();

@@ -31,7 +31,7 @@ use picket_core::ports::{
 };
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
-use picket_detection::{CorrelationSettings, DetectionSettings, Detector, IncidentEvent, Lost};
+use picket_detection::{CorrelationSettings, DetectionSettings, Detector, IncidentEvent, UnattributedSignals};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -134,7 +134,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     /// Returns the telemetry that belongs to no workload, by cluster, sender and reason.
-    pub fn unattributed(&self) -> impl Iterator<Item = (&ClusterName, Lost)> {
+    pub fn unattributed(&self) -> impl Iterator<Item = (&ClusterName, UnattributedSignals)> {
         self.clusters.iter().flat_map(|(cluster, view)| view.unattributed().map(move |lost| (cluster, lost)))
     }
 

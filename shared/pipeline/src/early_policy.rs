@@ -25,7 +25,7 @@ impl SafetyPolicyEngine for EarlyPolicy {
             let cost = limits::cost_pods(RolloutCost::Strategy, action, service);
             broken.extend(limits::check_budget(&self.rules, facts, action, cost, &Reserved::default()));
         }
-        broken.into_iter().map(Violation::naming_setting).collect()
+        broken.into_iter().map(Violation::with_setting_name).collect()
     }
 }
 

@@ -209,7 +209,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             && let Some(names) = self.reader.names()
         {
             let news = self.names.update(&self.bus, &self.settings.cluster, &names, now).await?;
-            news.into_iter().for_each(|names| self.detector.know(names));
+            news.into_iter().for_each(|names| self.detector.register_workload(names));
         }
         let is_measured_by_others = self.others_at.1.is_some_and(|at| now.since_ms(at) <= MEASURED_BY_OTHERS_MS);
         if !is_measured_by_others && due(&mut self.usage_at, now, USAGE_EVERY_MS) {
@@ -307,7 +307,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.targets.extend(of_cluster.map(|service| (service.clone(), echo)));
         let read = self.reader.read(&reserved, &self.targets.keys().cloned().collect()).await?;
         // Watches may not have reported the newest changes yet.
-        let echo = echo.plus_ms(-self.reader.unseen_ms());
+        let echo = echo.plus_ms(-self.reader.staleness_ms());
         let mut readings = BTreeMap::new();
         let mut services = BTreeMap::new();
         for (id, facts, sizes) in read {

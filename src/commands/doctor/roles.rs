@@ -6,20 +6,20 @@ use crate::parts;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
 use picket_adapters::nats::JetStreamBus;
-use picket_core::parts::{Part, PartReport, PartState, Roll, Standing, span};
+use picket_core::parts::{Part, PartReport, PartState, HealthTracker, PartHealth, span};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 
 /// Returns one check for each role. The coordinator and the bus have their own checks.
 pub async fn check(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Check> {
     // Every running role has reported before, so a missing report counts at once.
-    let mut roll = Roll::new(parts::expected(&wiring.config), Timestamp(0));
+    let mut roll = HealthTracker::new(parts::expected(&wiring.config), Timestamp(0));
     let words = match bus {
         Some(bus) => with_timeout(async { Ok(bus.latest(PartReport::TOPIC_PREFIX, 0).await?) }).await.ok(),
         None => None,
     };
     let now = wall_clock();
-    roll.hear_bus(words.as_deref(), now);
+    roll.record_bus_poll(words.as_deref(), now);
     let roles = roll.states(now).into_iter().filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
     roles.map(|state| check_role(&state, now)).collect()
 }
@@ -33,25 +33,25 @@ fn check_role(state: &PartState, now: Timestamp) -> Check {
     };
     let start = start(&state.part);
     match state.standing {
-        Standing::Working => {
+        PartHealth::Working => {
             let worked = state
                 .succeeded_at
                 .map_or_else(|| "no step has succeeded yet".to_owned(), |at| format!("worked {} ago", span(now.since_ms(at))));
             Check::ok(name, format!("{worked} ({}){}", state.instance, error("; ")))
         }
-        Standing::Failing => {
+        PartHealth::Failing => {
             Check::failed(name, format!("{}; {}", state.words(now), error("")), "fix the cause of the error; the component retries automatically")
         }
-        Standing::Silent => {
+        PartHealth::Silent => {
             let advice = format!("check that `{start}` is running on {}, and read its log", state.instance);
             Check::failed(name, format!("{}{}", state.words(now), error("; ")), advice)
         }
         // The mesh works without the dashboard, which also runs chat.
-        Standing::Unheard if matches!(state.part, Part::Dashboard | Part::Chat) => {
+        PartHealth::Unheard if matches!(state.part, Part::Dashboard | Part::Chat) => {
             Check::warning(name, "has never reported", format!("start it to use the dashboard and chat: {start}"))
         }
-        Standing::Unheard => Check::failed(name, "has never reported", format!("start it: {start}{}", removal_hint(&state.part))),
-        Standing::Unknown => Check::warning(name, "unknown, because the bus is unreachable", "fix the bus first"),
+        PartHealth::Unheard => Check::failed(name, "has never reported", format!("start it: {start}{}", removal_hint(&state.part))),
+        PartHealth::Unknown => Check::warning(name, "unknown, because the bus is unreachable", "fix the bus first"),
     }
 }
 
@@ -91,12 +91,12 @@ mod tests {
             instance: "host:7".into(),
         };
         let check_json = |standing| report::json(&[check_role(&state(standing), now)])["checks"][0].clone();
-        let failing = check_json(Standing::Failing);
+        let failing = check_json(PartHealth::Failing);
         assert_eq!((&failing["name"], &failing["status"]), (&"observer of east".into(), &"failed".into()));
         assert_eq!(failing["found"], "failing for 61 min; last error 2 s ago: the API server refuses the token");
-        assert!(check_json(Standing::Silent)["advice"].as_str().unwrap().contains("picket observer --cluster east"));
-        assert_eq!(check_json(Standing::Working)["status"], "ok");
-        assert_eq!(check_json(Standing::Unheard)["status"], "failed");
-        assert_eq!(check_json(Standing::Unknown)["status"], "warning");
+        assert!(check_json(PartHealth::Silent)["advice"].as_str().unwrap().contains("picket observer --cluster east"));
+        assert_eq!(check_json(PartHealth::Working)["status"], "ok");
+        assert_eq!(check_json(PartHealth::Unheard)["status"], "failed");
+        assert_eq!(check_json(PartHealth::Unknown)["status"], "warning");
     }
 }

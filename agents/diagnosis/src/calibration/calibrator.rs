@@ -2,7 +2,7 @@
 
 use super::platt::Curve;
 use super::{isotonic, platt, shift};
-use picket_core::calibration::Judged;
+use picket_core::calibration::JudgedConfidence;
 use serde::{Deserialize, Serialize};
 
 /// Number of judged incidents from which on Platt's curve is used; with fewer,
@@ -67,7 +67,7 @@ impl Default for Calibrator {
 impl Calibrator {
     /// Fits a calibrator to judged incidents. Their number decides the method.
     #[must_use]
-    pub fn fit(judged: &[Judged]) -> Self {
+    pub fn fit(judged: &[JudgedConfidence]) -> Self {
         let right = judged.iter().filter(|j| j.right).count();
         let rarer = right.min(judged.len() - right);
         let map = match judged.len() {
@@ -79,7 +79,7 @@ impl Calibrator {
             }
             _ => Map::Isotonic { corners: isotonic::fit(judged) },
         };
-        let bound = |pick: fn(f64, f64) -> f64, start: f64| judged.iter().map(Judged::stated).fold(start, pick);
+        let bound = |pick: fn(f64, f64) -> f64, start: f64| judged.iter().map(JudgedConfidence::stated).fold(start, pick);
         Self(Snapshot { map, judged: judged.len(), lowest: bound(f64::min, 1.0), highest: bound(f64::max, 0.0) })
     }
 

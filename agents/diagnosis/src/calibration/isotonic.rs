@@ -6,7 +6,7 @@
 //! scores into accurate multiclass probability estimates", KDD 2002.
 
 use super::smoothed_targets;
-use picket_core::calibration::Judged;
+use picket_core::calibration::JudgedConfidence;
 
 /// Returns the non-decreasing weighted least-squares fit. Takes pairs of value and positive weight
 /// and returns one fitted value for each.
@@ -26,7 +26,7 @@ pub(super) fn pool(values: &[(f64, f64)]) -> Vec<f64> {
 
 /// Returns the corners (stated, calibrated) of the fitted function, both in ascending order.
 /// Between two corners it is linear.
-pub(super) fn fit(judged: &[Judged]) -> Vec<(f64, f64)> {
+pub(super) fn fit(judged: &[JudgedConfidence]) -> Vec<(f64, f64)> {
     let right = judged.iter().filter(|j| j.right).count();
     let (hit, miss) = smoothed_targets(right, judged.len() - right);
     let mut points: Vec<_> = judged.iter().map(|j| (j.stated(), if j.right { hit } else { miss })).collect();

@@ -16,7 +16,7 @@ mod shift;
 
 pub use calibrator::{Calibrator, ISOTONIC_MIN, Method, PLATT_MIN, RARER_MIN, InvalidSnapshot};
 pub use cross_fit::cross_fit;
-pub use picket_core::calibration::{Judged, brier_score, expected_calibration_error};
+pub use picket_core::calibration::{JudgedConfidence, brier_score, expected_calibration_error};
 
 /// Probabilities are kept this far from 0 and 1, where the log-odds would be infinite.
 const EDGE: f64 = 1e-6;

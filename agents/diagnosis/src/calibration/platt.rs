@@ -7,7 +7,7 @@
 //! score is the stated log-odds.
 
 use super::{log_odds, logistic, smoothed_targets};
-use picket_core::calibration::Judged;
+use picket_core::calibration::JudgedConfidence;
 
 /// Maximum number of Newton steps; about ten are usually enough.
 const STEPS_MAX: usize = 100;
@@ -94,7 +94,7 @@ impl Problem {
 
 /// Fits the curve. If higher confidences were right less often, the best
 /// non-decreasing curve is a constant.
-pub(super) fn fit(judged: &[Judged]) -> Curve {
+pub(super) fn fit(judged: &[JudgedConfidence]) -> Curve {
     let right = judged.iter().filter(|j| j.right).count();
     let (hit, miss) = smoothed_targets(right, judged.len() - right);
     let points: Vec<_> = judged.iter().map(|j| (log_odds(j.stated()), if j.right { hit } else { miss })).collect();

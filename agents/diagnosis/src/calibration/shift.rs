@@ -2,7 +2,7 @@
 //! wrong.
 
 use super::{log_odds, logistic};
-use picket_core::calibration::Judged;
+use picket_core::calibration::JudgedConfidence;
 
 /// Standard deviation of the prior. The logarithm of the factor by which the stated odds are wrong
 /// is assumed to be normally distributed around 0. So the reasoner is trusted until something is
@@ -10,7 +10,7 @@ use picket_core::calibration::Judged;
 const PRIOR_SIGMA: f64 = 0.5;
 
 /// Returns the most probable shift of the log-odds for the judged incidents.
-pub(super) fn fit(judged: &[Judged]) -> f64 {
+pub(super) fn fit(judged: &[JudgedConfidence]) -> f64 {
     let precision = 1.0 / (PRIOR_SIGMA * PRIOR_SIGMA);
     // The derivative of the log-posterior. It decreases strictly and is zero
     // between `low` and `high`.

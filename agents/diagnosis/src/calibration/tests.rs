@@ -16,22 +16,22 @@ impl Draws {
 
     /// Simulates a reasoner that states uniform confidences from `low` to 1 and is right with
     /// probability `truth(stated)`.
-    fn judged(&mut self, n: usize, low: f64, truth: impl Fn(f64) -> f64) -> Vec<Judged> {
+    fn judged(&mut self, n: usize, low: f64, truth: impl Fn(f64) -> f64) -> Vec<JudgedConfidence> {
         let one = |_| {
             let confidence = low + (1.0 - low) * self.unit();
-            Judged { confidence, right: self.unit() < truth(confidence) }
+            JudgedConfidence { confidence, right: self.unit() < truth(confidence) }
         };
         (0..n).map(one).collect()
     }
 }
 
-fn judged(confidence: f64, right: usize, wrong: usize) -> Vec<Judged> {
-    let of = |right| Judged { confidence, right };
+fn judged(confidence: f64, right: usize, wrong: usize) -> Vec<JudgedConfidence> {
+    let of = |right| JudgedConfidence { confidence, right };
     std::iter::repeat_n(of(true), right).chain(std::iter::repeat_n(of(false), wrong)).collect()
 }
 
-fn calibrated(calibrator: &Calibrator, judged: &[Judged]) -> Vec<Judged> {
-    judged.iter().map(|j| Judged { confidence: calibrator.apply(j.confidence), right: j.right }).collect()
+fn calibrated(calibrator: &Calibrator, judged: &[JudgedConfidence]) -> Vec<JudgedConfidence> {
+    judged.iter().map(|j| JudgedConfidence { confidence: calibrator.apply(j.confidence), right: j.right }).collect()
 }
 
 /// Returns the true probability for a reasoner that is overconfident by a factor of three in the
@@ -75,7 +75,7 @@ fn cross_fit_uses_held_out_data() {
     assert!(brier_score(&own).unwrap() < 0.25 && brier_score(&crossed).unwrap() > 0.249, "{:?}", brier_score(&crossed));
     // The wrong answer is calibrated only by the right ones.
     let mut points = judged(0.9, 9, 0);
-    points.push(Judged { confidence: 0.9, right: false });
+    points.push(JudgedConfidence { confidence: 0.9, right: false });
     let crossed = cross_fit(&points, 10);
     assert!(crossed[9].confidence > 0.9 && crossed[0].confidence < crossed[9].confidence, "{crossed:?}");
     assert_eq!((cross_fit(&points, 0), cross_fit(&points, 1), cross_fit(&[], 5)), (points.clone(), points, vec![]));
@@ -122,7 +122,7 @@ fn platt_recovers_generating_curve() {
     let right = points.iter().filter(|j| j.right).count();
     let (hit, miss) = smoothed_targets(right, points.len() - right);
     let loss = |curve: Curve| {
-        let one = |j: &Judged| {
+        let one = |j: &JudgedConfidence| {
             let (p, t) = (curve.apply(j.confidence), if j.right { hit } else { miss });
             -(t * p.ln() + (1.0 - t) * (1.0 - p).ln())
         };
@@ -209,7 +209,7 @@ proptest! {
         repeat in 1..30_usize,
         mut stated in prop::collection::vec(-0.1..1.1_f64, 2..20),
     ) {
-        let one = |(confidence, right): &(f64, bool)| Judged { confidence: *confidence, right: *right };
+        let one = |(confidence, right): &(f64, bool)| JudgedConfidence { confidence: *confidence, right: *right };
         // The points are repeated, so that every method is used.
         let judged: Vec<_> = std::iter::repeat_n(points.iter().chain(&plain).map(one), repeat).flatten().collect();
         let calibrator = Calibrator::fit(&judged);

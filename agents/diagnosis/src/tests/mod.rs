@@ -17,7 +17,7 @@ use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
-use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, Readings, Receding};
+use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, Readings, PeakRatios};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -190,7 +190,7 @@ fn healthy() -> Readings {
         request_rate: Some(100.0),
         request_rate_usual: Some(100.0),
         revision: Some((3, 2)),
-        receding: Receding { errors: Some(1.0), latency: Some(1.0), request_rate: None },
+        receding: PeakRatios { errors: Some(1.0), latency: Some(1.0), request_rate: None },
         ..Readings::default()
     }
 }

@@ -7,7 +7,7 @@ use super::pending::{Item, Subject};
 use super::problems::ProblemsView;
 use super::sent_log::{SentLog, Store};
 use picket_core::ids::EntryId;
-use picket_core::parts::{Part, PartState, PartsView, Standing};
+use picket_core::parts::{Part, PartState, PartsView, PartHealth};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,8 +37,8 @@ impl From<PartState> for PartUpdate {
 #[must_use]
 pub fn decide_part(previous: &SentLog, update: &PartUpdate) -> Vec<Outgoing> {
     let is_broken = match update.state.standing {
-        standing if standing.is_trouble() => Some(true),
-        Standing::Working => Some(false),
+        standing if standing.is_unhealthy() => Some(true),
+        PartHealth::Working => Some(false),
         _ => None,
     };
     decide_state(previous, &update.id, is_broken)
@@ -88,7 +88,7 @@ impl HealthNotifier {
         loop {
             ticker.tick().await;
             for state in (self.parts)() {
-                if !state.standing.is_trouble() {
+                if !state.standing.is_unhealthy() {
                     in_trouble_since.remove(&state.part);
                 } else if in_trouble_since.entry(state.part.clone()).or_insert_with(Instant::now).elapsed() < self.grace_period {
                     continue;

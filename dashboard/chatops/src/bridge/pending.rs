@@ -59,7 +59,7 @@ impl Subject {
         match self {
             Self::Entry(entry) => needs_person(entry),
             Self::Gone(_) => false,
-            Self::Part(update) => update.state.standing.is_trouble(),
+            Self::Part(update) => update.state.standing.is_unhealthy(),
             Self::Problem(update) => !update.problem.is_over,
         }
     }

@@ -11,14 +11,14 @@ use picket_chatops::bridge::decide::Channel;
 use picket_chatops::bridge::sent_log::{EntryMessages, Store};
 use picket_chatops::service::{ChatOps, Clocks};
 use picket_core::ids::AgentKind;
-use picket_core::parts::{Failure, Part, PartState, Standing};
+use picket_core::parts::{Failure, Part, PartState, PartHealth};
 use picket_core::ports::{PortError, WorkReporter};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-fn sre(standing: Standing) -> PartState {
+fn sre(standing: PartHealth) -> PartState {
     let failure = Failure { why: "the API server refuses the token".into(), since: START, at: START };
     let part = Part::Agent { kind: AgentKind::Sre };
     PartState { part, standing, succeeded_at: Some(START.plus_ms(-60_000)), failure: Some(failure), instance: "host:1".into() }
@@ -29,7 +29,7 @@ fn sre(standing: Standing) -> PartState {
 struct LastOutcome(Mutex<Option<Result<(), PortError>>>);
 
 impl WorkReporter for LastOutcome {
-    fn stepped(&self, outcome: Result<(), &PortError>) {
+    fn record_step(&self, outcome: Result<(), &PortError>) {
         *self.0.lock().unwrap() = Some(outcome.map_err(Clone::clone));
     }
 }
@@ -42,7 +42,7 @@ struct Run {
 }
 
 impl Run {
-    async fn start(folder: &Path, mock: &MockServer, standing: Standing) -> Self {
+    async fn start(folder: &Path, mock: &MockServer, standing: PartHealth) -> Self {
         let clock: picket_chatops::Clock = Arc::new(|| START);
         let ledger = Ledger::new();
         let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
@@ -65,7 +65,7 @@ impl Run {
 #[tokio::test]
 async fn reports_silent_component_once_then_resolves() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let run = Run::start(folder.path(), &mock, Standing::Silent).await;
+    let run = Run::start(folder.path(), &mock, PartHealth::Silent).await;
     let sent = mock.wait("/api/chat.postMessage", 1).await.remove(0);
     check_body(&sent.body);
     let text = all_text(&sent.body);
@@ -81,9 +81,9 @@ async fn reports_silent_component_once_then_resolves() {
     run.stop().await;
 
     // A restarted service repeats nothing. Its first message says that the component works again.
-    let run = Run::start(folder.path(), &mock, Standing::Silent).await;
+    let run = Run::start(folder.path(), &mock, PartHealth::Silent).await;
     eventually("the chat follows the ledger", || matches!(*run.last_outcome.0.lock().unwrap(), Some(Ok(())))).await;
-    *run.parts.lock().unwrap() = vec![sre(Standing::Working)];
+    *run.parts.lock().unwrap() = vec![sre(PartHealth::Working)];
     assert!(all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("SRE agent works again"));
     assert_eq!(mock.wait("/pagerduty", 2).await[1].body["event_action"], "resolve");
     mock.wait("/teams", 2).await;
@@ -95,7 +95,7 @@ async fn reports_silent_component_once_then_resolves() {
 async fn reports_channel_outage_as_own_failure() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
     mock.set_down("/teams", true);
-    let run = Run::start(folder.path(), &mock, Standing::Silent).await;
+    let run = Run::start(folder.path(), &mock, PartHealth::Silent).await;
     eventually(
         "the failure is reported",
         || matches!(&*run.last_outcome.0.lock().unwrap(), Some(Err(error)) if error.to_string().contains("Teams")),

@@ -206,14 +206,14 @@ async fn watch(
     let mut view = terminal::View::default();
     let end = tokio::time::Instant::now() + Duration::from_secs(options.length_s());
     let mut ticker = tokio::time::interval(Duration::from_millis(500));
-    let asked = picket::roles::asked_to_end();
+    let asked = picket::roles::shutdown_signal();
     tokio::pin!(asked);
     loop {
         tokio::select! {
             () = &mut asked => return Ok(()),
             () = tokio::time::sleep_until(end), if options.seconds.is_some() => return Ok(()),
             _ = ticker.tick() => {
-                supervisor.restart_what_died()?;
+                supervisor.restart_exited()?;
                 // A component may be briefly unavailable. The next tick retries.
                 if let Err(error) = view.refresh(&bus, &reader, screen).await {
                     tracing::debug!(%error, "cannot refresh the view");

@@ -2,18 +2,18 @@
 //! virtual time.
 
 use picket_inventory::{Access, Kind, Update, key_of};
-use picket_kubernetes::Changes;
+use picket_kubernetes::ChangeSink;
 use picket_loadtest::store::{ChangeType, ObjectStore};
 
 /// Sends the changes of one cluster to one observer.
 pub struct ChangeFeed {
-    changes: Changes,
+    changes: ChangeSink,
     /// The store revision up to which changes were sent. `None` before the first list.
     seen: Option<u64>,
 }
 
 impl ChangeFeed {
-    pub const fn new(changes: Changes) -> Self {
+    pub const fn new(changes: ChangeSink) -> Self {
         Self { changes, seen: None }
     }
 

@@ -213,7 +213,7 @@ impl World {
         let names = if scenario == Scenario::Quiet { &["east", "north", "west"][..] } else { &["east", "west"] };
         let names: Vec<ClusterName> = names.iter().map(|n| ClusterName(format!("{n}-{seed}"))).collect();
         let plans = spec.faults(&names);
-        let bus = InMemoryBus::default().remembering(BATCHES_RETAINED);
+        let bus = InMemoryBus::default().with_retention(BATCHES_RETAINED);
         let journals =
             std::env::temp_dir().join(format!("picket-eval-{}-{seed}-{}", std::process::id(), emitter.map_or("", Emitter::as_str)));
         let mut change_feeds = BTreeMap::new();
@@ -228,7 +228,7 @@ impl World {
             };
             let lists = KubernetesReader::new(name.clone(), api("read"));
             let reader = if emitter.is_some() {
-                let (reader, changes) = FollowedReader::told(lists);
+                let (reader, changes) = FollowedReader::without_watches(lists);
                 change_feeds.insert(name.clone(), ChangeFeed::new(changes));
                 Kubernetes::Followed(Box::new(reader))
             } else {

@@ -139,7 +139,7 @@ impl RoleContext {
         let name = format!("observer{number}-{incarnation}");
         let client = self.client(Principal::Observer(self.site.name.clone()), &name, salt);
         let reader =
-            Reader::new(self.site.name.clone(), ApiObjects::by(SimTransport::new(&self.world, &self.site, Credentials::Read, self.seed ^ salt)));
+            Reader::new(self.site.name.clone(), ApiObjects::with_transport(SimTransport::new(&self.world, &self.site, Credentials::Read, self.seed ^ salt)));
         let settings = ObserverSettings {
             cluster: self.site.name.clone(),
             name: name.clone(),

@@ -16,7 +16,7 @@ use picket_core::ids::{EntryId, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::outcome::ObjectRef;
 use picket_core::scope::FencingToken;
-use picket_kubernetes::{ACTION_ID, ApiWay, FENCING_TOKEN, Unanswered};
+use picket_kubernetes::{ACTION_ID, ApiTransport, FENCING_TOKEN, RequestError};
 use picket_loadtest::kubernetes_api::{self, ApiTokens};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -94,7 +94,7 @@ impl SimTransport {
     }
 
     /// Passes the request to the API server.
-    async fn deliver(&self, request: Request<Vec<u8>>) -> Result<Value, Unanswered> {
+    async fn deliver(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
         let (mut parts, body) = request.into_parts();
         if let Ok(bearer) = self.bearer.parse() {
             parts.headers.insert(AUTHORIZATION, bearer);
@@ -102,15 +102,15 @@ impl SimTransport {
         // The router always returns a response; errors have a status.
         let Ok(response) = self.router.clone().oneshot(Request::from_parts(parts, Body::from(body))).await;
         let code = response.status().as_u16();
-        let bytes = to_bytes(response.into_body(), BODY_BYTES_MAX).await.map_err(|e| Unanswered::Unknown(e.to_string()))?;
-        let answer: Value = serde_json::from_slice(&bytes).map_err(|e| Unanswered::Unknown(e.to_string()))?;
+        let bytes = to_bytes(response.into_body(), BODY_BYTES_MAX).await.map_err(|e| RequestError::Unknown(e.to_string()))?;
+        let answer: Value = serde_json::from_slice(&bytes).map_err(|e| RequestError::Unknown(e.to_string()))?;
         if code < 400 {
             return Ok(answer);
         }
         if code == 409 {
             self.world.history().count_event(SimEvent::WriteConflicted);
         }
-        Err(Unanswered::Status { code, message: answer["message"].as_str().unwrap_or_default().to_owned() })
+        Err(RequestError::Status { code, message: answer["message"].as_str().unwrap_or_default().to_owned() })
     }
 
     /// Records a write that landed, based on the server's answer.
@@ -151,10 +151,10 @@ impl SimTransport {
         }
     }
 
-    async fn write(&self, request: Request<Vec<u8>>) -> Result<Value, Unanswered> {
+    async fn write(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
         *lock(&self.sent) = Some(copy(&request));
         let (mut parts, bytes) = request.into_parts();
-        let mut body: Value = serde_json::from_slice(&bytes).map_err(|e| Unanswered::NotSent(e.to_string()))?;
+        let mut body: Value = serde_json::from_slice(&bytes).map_err(|e| RequestError::NotSent(e.to_string()))?;
         self.check_token(&mut body);
         // The body may have another length now.
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
@@ -174,22 +174,22 @@ impl SimTransport {
                 _ = sender.send(answered);
             }
         });
-        self.within_deadline(async { answer.await.unwrap_or(Err(Unanswered::Unknown("the connection was lost".into()))) }).await
+        self.within_deadline(async { answer.await.unwrap_or(Err(RequestError::Unknown("the connection was lost".into()))) }).await
     }
 
-    async fn within_deadline(&self, answer: impl Future<Output = Result<Value, Unanswered>>) -> Result<Value, Unanswered> {
+    async fn within_deadline(&self, answer: impl Future<Output = Result<Value, RequestError>>) -> Result<Value, RequestError> {
         tokio::select! {
             biased;
             answer = answer => answer,
-            () = executor::sleep_ms(CALL_MS) => Err(Unanswered::InTime),
+            () = executor::sleep_ms(CALL_MS) => Err(RequestError::TimedOut),
         }
     }
 
     /// Sends the last write again, without a version condition.
-    pub async fn send_again(&self) -> Result<Value, Unanswered> {
-        let Some(request) = lock(&self.sent).as_ref().map(copy) else { return Err(Unanswered::NotSent("nothing was sent".into())) };
+    pub async fn send_again(&self) -> Result<Value, RequestError> {
+        let Some(request) = lock(&self.sent).as_ref().map(copy) else { return Err(RequestError::NotSent("nothing was sent".into())) };
         let (mut parts, bytes) = request.into_parts();
-        let mut body: Value = serde_json::from_slice(&bytes).map_err(|e| Unanswered::NotSent(e.to_string()))?;
+        let mut body: Value = serde_json::from_slice(&bytes).map_err(|e| RequestError::NotSent(e.to_string()))?;
         if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("resourceVersion");
         }
@@ -200,13 +200,13 @@ impl SimTransport {
     }
 }
 
-impl ApiWay for SimTransport {
-    async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, Unanswered> {
+impl ApiTransport for SimTransport {
+    async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
         if self.draw_fault(0.01, SimEvent::ApiUnreachable) {
-            return Err(Unanswered::NotSent("simulated".into()));
+            return Err(RequestError::NotSent("simulated".into()));
         }
         if self.site.old_roles && NEWER_ROLES.iter().any(|list| request.uri().path().ends_with(list)) {
-            return Err(Unanswered::Status { code: 403, message: "forbidden by the roles of an older release".into() });
+            return Err(RequestError::Status { code: 403, message: "forbidden by the roles of an older release".into() });
         }
         let is_dry_run = request.uri().query().is_some_and(|query| query.contains("dryRun"));
         let is_access_review = request.uri().path().ends_with("/selfsubjectaccessreviews");

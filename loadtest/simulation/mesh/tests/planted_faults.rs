@@ -2,7 +2,7 @@
 
 use picket_coordinator_simulation::Kind;
 use picket_core::invariants::Invariant;
-use picket_core::planted::take_permits_unverified;
+use picket_core::planted::skip_permit_verification;
 use picket_mesh_simulation::{planted, run_seed};
 use picket_state_machine as rule;
 
@@ -45,7 +45,7 @@ fn plant(fault: Option<PlantedFault>) {
         Some(Rule(fault)) => Some(fault),
         _ => None,
     });
-    take_permits_unverified(matches!(fault, Some(PermitUnverified)));
+    skip_permit_verification(matches!(fault, Some(PermitUnverified)));
 }
 
 /// Returns the first seed that finds the fault by one of its invariants, with the finding.

@@ -10,7 +10,7 @@ use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
 use picket_core::opinion::{ModelReply, ModelRequest, Stance, Unusable, Usage};
-use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, ModelClient as _, Readings, Receding};
+use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, ModelClient as _, Readings, PeakRatios};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_diagnosis::model::{AdvisedEngine, Caps, Panel, Price};
@@ -265,7 +265,7 @@ fn bad_deployment() -> (Incident, DiagnosisContext) {
         status: IncidentStatus::Open,
         anomalies: vec![shows("pricing", 60), shows("cart", 65)],
     };
-    let receding = Receding { errors: Some(1.0), ..Receding::default() };
+    let receding = PeakRatios { errors: Some(1.0), ..PeakRatios::default() };
     let readings = Readings { revision: Some((4, 3)), replicas_desired: Some(3), receding, ..Readings::default() };
     let readings = [("pricing", readings.clone()), ("cart", readings)].map(|(name, r)| (id(name), r)).into();
     let context = DiagnosisContext {

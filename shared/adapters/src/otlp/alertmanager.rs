@@ -52,7 +52,7 @@ fn record(alert: &Map<String, Value>, message: &Map<String, Value>, cluster: &Cl
         None => ends_at.is_some_and(|end| end <= received_at),
     };
     let name = labels.get("alertname").map(|name| sanitize(name, 255)).unwrap_or_default();
-    let level = SEVERITIES.iter().find_map(|label| Level::of_word(labels.get(*label)?)).unwrap_or(Level::Error);
+    let level = SEVERITIES.iter().find_map(|label| Level::from_name(labels.get(*label)?)).unwrap_or(Level::Error);
 
     let mut attributes = BTreeMap::new();
     insert_text(&mut attributes, STATUS, if is_resolved { RESOLVED } else { "firing" });

@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{Before, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -159,15 +159,15 @@ impl Backend {
 }
 
 impl RemediationExecutor for CloudExecutor {
-    async fn prepare(&self, work: &Work) -> PortResult<Before> {
+    async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         dispatch!(self.backend(work)?, target => target.prepare(work).await)
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
         dispatch!(self.backend(claimed.work())?, target => target.execute(claimed, before, now).await)
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
         dispatch!(self.backend(work)?, target => target.prove(entry, token, work, before, now).await)
     }
 

@@ -2,7 +2,7 @@
 //! does (I3).
 
 use crate::{NOW, Sink, claimed};
-use picket_core::ports::{Before, PortError, RemediationExecutor as _};
+use picket_core::ports::{TargetSnapshot, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
 
 pub(crate) async fn fence_rejects_lower_tokens<S: Sink>(sink: &S) {
@@ -25,7 +25,7 @@ pub(crate) async fn fence_all_rejects_lower_tokens<S: Sink>(sink: &S) {
     lower_is_refused_and_higher_lands(sink, &before).await;
 }
 
-async fn lower_is_refused_and_higher_lands<S: Sink>(sink: &S, before: &Before) {
+async fn lower_is_refused_and_higher_lands<S: Sink>(sink: &S, before: &TargetSnapshot) {
     let state = (sink.state().await, sink.changes().await);
     let refused = |answer: &Result<_, PortError>| matches!(answer, Err(PortError::Conflict { .. } | PortError::Refused { .. }));
     let late = sink.executor().execute(&claimed("act-1", &sink.act(), 7), before, NOW).await;

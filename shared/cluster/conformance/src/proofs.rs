@@ -2,12 +2,12 @@
 //! must stay true.
 
 use crate::{NOW, Sink, claimed};
-use picket_core::ports::{Before, PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{TargetSnapshot, PortError, Proof, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
 
 const TOKEN: u64 = 7;
 
-async fn prove<S: Sink>(sink: &S, before: &Before) -> Proof {
+async fn prove<S: Sink>(sink: &S, before: &TargetSnapshot) -> Proof {
     sink.executor().prove(&"act-1".into(), FencingToken(TOKEN), &sink.act(), before, NOW).await.expect("prove succeeds")
 }
 

@@ -10,7 +10,7 @@ use crate::{proof, reading, request, trailer};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{Before, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
@@ -126,7 +126,7 @@ impl GitOpsExecutor {
 }
 
 impl RemediationExecutor for GitOpsExecutor {
-    async fn prepare(&self, work: &Work) -> PortResult<Before> {
+    async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let (action, at) = (work.action(), plan::target(work.action()));
         if !crate::settings::is_label(&at.name) || !crate::settings::is_label(&at.namespace) {
             return Err(refused(&at, "not a valid Kubernetes name"));
@@ -142,10 +142,10 @@ impl RemediationExecutor for GitOpsExecutor {
             None => location.mirror.check_push_permission(&head).await?,
         }
         let content = serde_json::to_value(&reading).map_err(|e| refused(&at, &e.to_string()))?;
-        Ok(Before { object: at, resource_version: head, token, content })
+        Ok(TargetSnapshot { object: at, resource_version: head, token, content })
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
         let (work, at) = (claimed.work(), &before.object);
         let location = self.location_of(&work.action().service)?;
         let reading = reading_of(location, work, before)?;
@@ -166,7 +166,7 @@ impl RemediationExecutor for GitOpsExecutor {
         Ok(receipt(before, claimed.entry(), planned, commit, now))
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
         let location = self.location_of(&work.action().service)?;
         let reading = reading_of(location, work, before)?;
         let _guard = location.mirror.lock().await;
@@ -240,7 +240,7 @@ fn retryable(error: PortError) -> PortError {
 
 /// Fetches the commits of the reading again if the local copy was lost since `prepare`. Commits are
 /// identified by their content, so this reads nothing new [M3].
-async fn ensure_commits_fetched(location: &Location, before: &Before, reading: &Reading) -> PortResult<()> {
+async fn ensure_commits_fetched(location: &Location, before: &TargetSnapshot, reading: &Reading) -> PortResult<()> {
     let commits = || [Some(before.resource_version.as_str()), reading.request.as_ref().map(|r| r.commit.as_str())].into_iter().flatten();
     for fetched in [false, true] {
         let mut all = true;
@@ -256,7 +256,7 @@ async fn ensure_commits_fetched(location: &Location, before: &Before, reading: &
     Err(PortError::Conflict { what: location.mirror.name() })
 }
 
-fn receipt(before: &Before, entry: &EntryId, planned: Plan, commit: String, now: Timestamp) -> Receipt {
+fn receipt(before: &TargetSnapshot, entry: &EntryId, planned: Plan, commit: String, now: Timestamp) -> Receipt {
     let Plan { before: mut fields_before, after: mut fields_after, .. } = planned;
     fields_before.insert(STAMP.to_owned(), Value::Null);
     fields_after.insert(STAMP.to_owned(), json!(entry.as_str()));
@@ -270,7 +270,7 @@ fn receipt(before: &Before, entry: &EntryId, planned: Plan, commit: String, now:
     }
 }
 
-fn reading_of(location: &Location, work: &Work, before: &Before) -> PortResult<Reading> {
+fn reading_of(location: &Location, work: &Work, before: &TargetSnapshot) -> PortResult<Reading> {
     let at: &ObjectRef = &before.object;
     if *at != plan::target(work.action()) {
         return Err(refused(at, "the prepared state belongs to another object"));

@@ -10,7 +10,7 @@ use crate::location::Location;
 use crate::plan::{self, Plan, Reading};
 use crate::trailer;
 use picket_core::ids::EntryId;
-use picket_core::ports::{Before, PortError, PortResult};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
@@ -24,7 +24,7 @@ pub(crate) struct Claim<'a> {
     pub token: FencingToken,
     pub work: &'a Work,
     /// What was read before the claim.
-    pub before: &'a Before,
+    pub before: &'a TargetSnapshot,
     /// The parsed content of `before`.
     pub reading: &'a Reading,
 }

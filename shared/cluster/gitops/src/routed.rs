@@ -6,7 +6,7 @@ use crate::settings::{GitOpsSettings, Route};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{Before, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -70,7 +70,7 @@ impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
 
     /// Uses the Kubernetes API, unless permissions are missing or a delivery controller
     /// would revert the write.
-    async fn fall_back(&self, work: &Work) -> PortResult<Before> {
+    async fn fall_back(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let why = match self.direct.prepare(work).await {
             Err(error) if (self.is_forbidden)(&error) => error.to_string(),
             Ok(before) => match before.content.get("target").and_then(managed_by) {
@@ -93,7 +93,7 @@ fn is_in_git(object: &ObjectRef) -> bool {
 }
 
 impl<D: RemediationExecutor, G: RemediationExecutor> RemediationExecutor for Routed<D, G> {
-    async fn prepare(&self, work: &Work) -> PortResult<Before> {
+    async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         match (work, self.routes.of_work(work)) {
             // An undo uses the same route as its action.
             (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => self.git.prepare(work).await,
@@ -103,7 +103,7 @@ impl<D: RemediationExecutor, G: RemediationExecutor> RemediationExecutor for Rou
         }
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
         if is_in_git(&before.object) {
             self.git.execute(claimed, before, now).await
         } else {
@@ -111,7 +111,7 @@ impl<D: RemediationExecutor, G: RemediationExecutor> RemediationExecutor for Rou
         }
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
         if is_in_git(&before.object) {
             self.git.prove(entry, token, work, before, now).await
         } else {

@@ -8,7 +8,7 @@ use super::{ACTION_ID, Executor, FENCING_TOKEN, STAMPED_GENERATION, stamp};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::ids::ServiceId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{Before, PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{TargetSnapshot, PortError, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::quarantine::lifted_spec;
 use picket_core::scope::FencingToken;
@@ -47,7 +47,7 @@ impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> Sink for ActionFixture<
         work(self.remediation.clone())
     }
 
-    async fn stands(&self) -> Value {
+    async fn state(&self) -> Value {
         self.world.read(&deployment_ref()).unwrap()["spec"].clone()
     }
 
@@ -55,7 +55,7 @@ impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> Sink for ActionFixture<
         self.world.spec_changes(&deployment_ref())
     }
 
-    async fn somebody_else_changes_it(&self) {
+    async fn change_externally(&self) {
         let mut theirs = self.world.read(&deployment_ref()).unwrap();
         theirs["spec"]["replicas"] = json!(4);
         let resources = &mut theirs["spec"]["template"]["spec"]["containers"][1]["resources"];
@@ -264,7 +264,7 @@ async fn is_proven_absent_when_never_sent<W: TestCluster>(world: &W, remediation
     assert_eq!(annotation(&world.read(&before.object).unwrap(), ACTION_ID).as_deref(), Some("act-2"));
 }
 
-fn reading(before: &Before) -> &Value {
+fn reading(before: &TargetSnapshot) -> &Value {
     &before.content
 }
 

@@ -8,7 +8,7 @@ use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{Before, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -112,7 +112,7 @@ impl<O: Objects> Executor<O> {
 
 impl<O: Objects> Executor<O> {
     /// Reads the target and its related objects, and tries the write as a dry run.
-    async fn read(&self, work: &Work) -> PortResult<Before> {
+    async fn read(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let action = work.action();
         let at = plan::target(action);
         let mut reading = Reading { target: self.target(work, &at).await?, ..Reading::default() };
@@ -148,12 +148,12 @@ impl<O: Objects> Executor<O> {
         }
         reading.expected = after.into_iter().filter(|(pointer, _)| !plan::is_volatile(pointer)).collect();
         let content = serde_json::to_value(&reading).map_err(|e| refused(&at, &e.to_string()))?;
-        Ok(Before { resource_version: version(reading.target.as_ref()), object: at, token, content })
+        Ok(TargetSnapshot { resource_version: version(reading.target.as_ref()), object: at, token, content })
     }
 }
 
 impl<O: Objects> RemediationExecutor for Executor<O> {
-    async fn prepare(&self, work: &Work) -> PortResult<Before> {
+    async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         // Controllers often update the status of an object. Nothing is claimed yet, so the executor can read everything again.
         for _ in 1..READS_MAX {
             match self.read(work).await {
@@ -164,7 +164,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         self.read(work).await
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
         let (work, at) = (claimed.work(), &before.object);
         let reading = reading_of(work, before)?;
         // The API server would refuse this write too (I3). This check saves the request.
@@ -181,7 +181,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         Ok(receipt(before, &reading, claimed.entry(), after, version(Some(&written)), now))
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &Before, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
         let at = &before.object;
         let reading = reading_of(work, before)?;
         let created = before.resource_version.is_empty();
@@ -232,7 +232,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
     }
 }
 
-fn effect(entry: &EntryId, work: &Work, before: &Before, reading: &Reading, current: &Value, now: Timestamp) -> PortResult<Proof> {
+fn effect(entry: &EntryId, work: &Work, before: &TargetSnapshot, reading: &Reading, current: &Value, now: Timestamp) -> PortResult<Proof> {
     let fields = plan::fields(work, reading, entry, now).map_err(|why| refused(&before.object, &why))?;
     // The receipt contains the values of the dry run, not the current ones. Another client may have changed them since, and an undo must
     // detect that.
@@ -241,7 +241,7 @@ fn effect(entry: &EntryId, work: &Work, before: &Before, reading: &Reading, curr
     Ok(Proof::Effect(receipt(before, reading, entry, after, version(Some(current)), now)))
 }
 
-fn receipt(before: &Before, reading: &Reading, entry: &EntryId, mut after: Fields, version_after: String, now: Timestamp) -> Receipt {
+fn receipt(before: &TargetSnapshot, reading: &Reading, entry: &EntryId, mut after: Fields, version_after: String, now: Timestamp) -> Receipt {
     after.insert(stamp::annotation(stamp::ACTION_ID), json!(entry.as_str()));
     Receipt {
         object: before.object.clone(),
@@ -253,7 +253,7 @@ fn receipt(before: &Before, reading: &Reading, entry: &EntryId, mut after: Field
     }
 }
 
-fn reading_of(work: &Work, before: &Before) -> PortResult<Reading> {
+fn reading_of(work: &Work, before: &TargetSnapshot) -> PortResult<Reading> {
     if before.object != plan::target(work.action()) {
         return Err(refused(&before.object, "this object is not the action's target"));
     }

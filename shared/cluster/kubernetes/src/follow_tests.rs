@@ -5,7 +5,7 @@ use crate::client_from_router;
 use picket_core::time::Timestamp;
 use picket_inventory::{Inventory, View};
 use picket_loadtest::SimCluster;
-use picket_loadtest::kubernetes_api::{ApiTokens, Trouble, router_with_trouble};
+use picket_loadtest::kubernetes_api::{ApiTokens, ApiFaults, router_with_faults};
 use picket_loadtest::parameters::SimParameters;
 use serde_json::json;
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ const TIMEOUT_MS: u64 = 5000;
 
 struct Lab {
     cluster: Arc<Mutex<SimCluster>>,
-    trouble: Trouble,
+    trouble: ApiFaults,
     updates: mpsc::Receiver<Update>,
     view: View,
     _tasks: JoinSet<()>,
@@ -25,12 +25,12 @@ fn pod(name: &str) -> Value {
 }
 
 impl Lab {
-    fn new(token: &str, idle_timeout: Duration, prepare: impl FnOnce(&mut SimCluster, &Trouble)) -> Self {
-        let (mut cluster, trouble) = (SimCluster::new("east", 1, Timestamp(0), SimParameters::default()), Trouble::default());
+    fn new(token: &str, idle_timeout: Duration, prepare: impl FnOnce(&mut SimCluster, &ApiFaults)) -> Self {
+        let (mut cluster, trouble) = (SimCluster::new("east", 1, Timestamp(0), SimParameters::default()), ApiFaults::default());
         prepare(&mut cluster, &trouble);
         let cluster = Arc::new(Mutex::new(cluster));
         let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
-        let router = router_with_trouble(cluster.clone(), tokens, "admin".into(), trouble.clone());
+        let router = router_with_faults(cluster.clone(), tokens, "admin".into(), trouble.clone());
         let follower = Follower { idle_timeout, ..Follower::new(ApiObjects::new(client_from_router(router, token), TIMEOUT_MS), Vec::new()) };
         let (sender, updates) = mpsc::channel(8);
         // The roles of observers do not allow reading secrets.
@@ -59,7 +59,7 @@ fn pods(view: &View) -> usize {
     view.inventory.workloads().iter().filter(|workload| workload.workload.namespace == "lab").count()
 }
 
-fn prepare(count: usize) -> impl FnOnce(&mut SimCluster, &Trouble) {
+fn prepare(count: usize) -> impl FnOnce(&mut SimCluster, &ApiFaults) {
     move |cluster, _| (0..count).for_each(|index| drop(cluster.store.create(pod(&format!("pod-{index}")))))
 }
 
@@ -94,7 +94,7 @@ async fn reads_only_metadata_of_config_maps() {
     cluster.store.create(map("old")).unwrap();
     let cluster = Arc::new(Mutex::new(cluster));
     let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
-    let router = router_with_trouble(cluster.clone(), tokens, "admin".into(), Trouble::default());
+    let router = router_with_faults(cluster.clone(), tokens, "admin".into(), ApiFaults::default());
     let objects = ApiObjects::new(client_from_router(router, "reads"), TIMEOUT_MS);
     let page = objects.page(Kind::ConfigMap, Some("lab"), None).await.unwrap();
     let mut events = objects.watch(Kind::ConfigMap, Some("lab"), &page.version, WATCH_DURATION).await.unwrap();

@@ -16,7 +16,7 @@ use picket_core::ports::{ClusterReader, PortError, PortResult};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
-use picket_inventory::{Inventory, Listed, Listing, Update};
+use picket_inventory::{Inventory, ListedProblem, Listing, Update};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -94,7 +94,7 @@ impl ProblemState {
         }
         if self.reading.is_none() {
             let (mut lines, objects) = (self.last_lines.clone(), objects.clone());
-            let listed: Vec<Listed> = self.listing.listed().into_iter().cloned().collect();
+            let listed: Vec<ListedProblem> = self.listing.listed().into_iter().cloned().collect();
             self.reading = Some(tokio::spawn(async move {
                 lines.update(&objects, &listed.iter().collect::<Vec<_>>()).await;
                 lines
@@ -156,7 +156,7 @@ impl FollowedReader {
         tokio::time::timeout(INITIAL_SYNC_TIMEOUT, wait).await.unwrap_or(State::Syncing)
     }
 
-    fn problem(&self, listed: &Listed, last_lines: &LastLines) -> ClusterProblem {
+    fn problem(&self, listed: &ListedProblem, last_lines: &LastLines) -> ClusterProblem {
         let problem = &listed.problem;
         let lines = last_lines.of(&problem.workload).iter().map(|line| format!("last output: {line}"));
         ClusterProblem {
@@ -195,7 +195,7 @@ impl ClusterReader for FollowedReader {
         Ok(mirror.services(&self.lists, &direct, reserved))
     }
 
-    fn unseen_ms(&self) -> i64 {
+    fn staleness_ms(&self) -> i64 {
         self.unseen_ms.load(Ordering::Relaxed)
     }
 

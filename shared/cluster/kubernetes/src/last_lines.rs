@@ -1,7 +1,7 @@
 //! Reads the last log lines of containers that ended, because often only these lines show the cause.
 
 use super::ApiObjects;
-use picket_inventory::{ContainerLog, Listed, Subject};
+use picket_inventory::{ContainerLog, ListedProblem, Subject};
 use std::collections::BTreeMap;
 
 /// The maximum number of logs to read per update.
@@ -15,7 +15,7 @@ pub struct LastLines(BTreeMap<Subject, (ContainerLog, Vec<String>)>);
 
 impl LastLines {
     /// Reads the missing logs that these problems refer to, and drops all others.
-    pub async fn update(&mut self, objects: &ApiObjects, listed: &[&Listed]) {
+    pub async fn update(&mut self, objects: &ApiObjects, listed: &[&ListedProblem]) {
         let wanted: BTreeMap<Subject, ContainerLog> =
             listed.iter().filter_map(|listed| Some((listed.problem.workload.clone(), listed.problem.log.clone()?))).collect();
         self.0.retain(|workload, (log, _)| wanted.get(workload) == Some(log));

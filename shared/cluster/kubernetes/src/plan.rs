@@ -28,7 +28,7 @@ pub(super) const WRITES: [(&str, Kind); 6] = [
     ("patch", Kind::NetworkPolicy),
 ];
 
-/// The result of all reads before the claim: [`picket_core::ports::Before::content`].
+/// The result of all reads before the claim: [`picket_core::ports::TargetSnapshot::content`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Reading {
     /// The target; `None` if the action creates it.

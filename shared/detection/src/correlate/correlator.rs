@@ -298,7 +298,7 @@ impl Correlator {
                 let mut merged = self.open.remove(i);
                 let target = if target > i { target - 1 } else { target };
                 let into = &mut self.open[target];
-                into.incident.severity = into.incident.severity.graver(merged.incident.severity);
+                into.incident.severity = into.incident.severity.more_severe(merged.incident.severity);
                 into.members.append(&mut merged.members);
                 merged.incident.status = IncidentStatus::Resolved;
                 merged.incident.updated_at = now;
@@ -514,7 +514,7 @@ impl TrackedIncident {
             }
         };
         let reported = anomalies.iter().filter_map(Anomaly::alert_level).max();
-        let severity = reported.map_or(graded, |level| graded.graver(level.severity())).graver(incident.severity);
+        let severity = reported.map_or(graded, |level| graded.more_severe(level.severity())).more_severe(incident.severity);
         let moved = incident.services.first() != Some(&root);
         if moved {
             self.root_symptom = root_symptom(&root, &anomalies);

@@ -9,7 +9,7 @@ use crate::series::Series;
 use crate::settings::DetectionSettings;
 use crate::use_summary::UseSummary;
 use picket_core::foreign::LastWrites;
-use picket_core::ports::{Readings, Receding};
+use picket_core::ports::{Readings, PeakRatios};
 use picket_core::time::Timestamp;
 
 /// The latest values are compared with the peak of this period, in ms. It covers at least `PEAK_REPORTS` reports.
@@ -81,7 +81,7 @@ impl ServiceState {
             replicas_before_zero: None,
             autoscaler: None,
             last_writes: LastWrites::default(),
-            receding: Receding {
+            receding: PeakRatios {
                 errors: self.errors_of_peak(now, settings),
                 latency: self.of_peak(SeriesKey::Latency, now, settings),
                 request_rate: self.of_peak(SeriesKey::Rate, now, settings),

@@ -44,7 +44,7 @@ fn level(event: &SecurityEvent) -> Option<Level> {
     if event.rule.starts_with("Falco internal") {
         return None;
     }
-    let level = Level::of_word(&event.priority)?;
+    let level = Level::from_name(&event.priority)?;
     let is_notice = event.priority.eq_ignore_ascii_case("notice");
     let is_intrusion = || event.fields.get("tags").is_some_and(|tags| tags.split(',').any(|tag| INTRUSION.contains(&tag.trim())));
     if level == Level::Info && !(is_notice && is_intrusion()) {

@@ -16,7 +16,7 @@ use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{ObjectRef, Receipt, Report};
 use picket_core::permit::{Permit, PermitBody};
-use picket_core::ports::{AuditLog as _, Before, Coordinator, OuterLock as _, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{AuditLog as _, TargetSnapshot, Coordinator, OuterLock as _, PortError, PortResult, Proof, RemediationExecutor};
 use picket_core::proposal::{Proposal, Work};
 use picket_core::restore::{JournaledAct, RestoreView};
 use picket_core::scope::{FencingToken, Scope};
@@ -350,7 +350,7 @@ impl Coordinator for World {
 }
 
 impl RemediationExecutor for World {
-    async fn prepare(&self, _work: &Work) -> PortResult<Before> {
+    async fn prepare(&self, _work: &Work) -> PortResult<TargetSnapshot> {
         self.record_call("read");
         if self.not_ready.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok() {
             return Err(PortError::Unavailable { what: "the merge".into(), why: "its checks are not green yet".into() });
@@ -358,15 +358,15 @@ impl RemediationExecutor for World {
         if self.refuses.load(Ordering::SeqCst) {
             return Err(PortError::Refused { what: "Deployment shop/cart".into(), why: "an autoscaler sets its replicas".into() });
         }
-        Ok(Before { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::json!("whole") })
+        Ok(TargetSnapshot { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::json!("whole") })
     }
 
-    async fn execute(&self, _claimed: &ClaimedAction, _before: &Before, _now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(&self, _claimed: &ClaimedAction, _before: &TargetSnapshot, _now: Timestamp) -> PortResult<Receipt> {
         self.record_call("write");
         Ok(Receipt::default())
     }
 
-    async fn prove(&self, _: &EntryId, _: FencingToken, _: &Work, _: &Before, _: Timestamp) -> PortResult<Proof> {
+    async fn prove(&self, _: &EntryId, _: FencingToken, _: &Work, _: &TargetSnapshot, _: Timestamp) -> PortResult<Proof> {
         self.record_call("prove");
         Ok(Proof::Absence)
     }

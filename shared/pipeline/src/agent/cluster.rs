@@ -15,7 +15,7 @@ use picket_core::post_mortem::PostMortem;
 use picket_core::severity::has_impact;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
-use picket_detection::{CorrelationSettings, Correlator, Detector, IncidentEvent, Lost};
+use picket_detection::{CorrelationSettings, Correlator, Detector, IncidentEvent, UnattributedSignals};
 use std::sync::Arc;
 
 /// An agent proposes nothing while its newest telemetry is older than this.
@@ -119,14 +119,14 @@ impl ClusterView {
         for value in bus.latest(&topics::workload_names(&self.cluster), self.names_revision).await? {
             self.names_revision = value.revision;
             if let Ok(names) = serde_json::from_slice(&value.value) {
-                self.detector.know(names);
+                self.detector.register_workload(names);
             }
         }
         self.facts_cache.refresh(bus, &self.cluster).await
     }
 
     /// Returns the telemetry that belongs to no workload.
-    pub(super) fn unattributed(&self) -> impl Iterator<Item = Lost> {
+    pub(super) fn unattributed(&self) -> impl Iterator<Item = UnattributedSignals> {
         self.detector.unattributed()
     }
 
@@ -165,8 +165,8 @@ impl ClusterView {
             anomalies.extend((profile.findings)(&mut self.detector, &service, &readings, seen));
         }
         self.correlator.note_changes(&self.detector.changes(seen.plus_ms(-settings.correlation.dedup_window_ms)), seen);
-        self.correlator.keep_pace(self.detector.interval_ms());
-        self.correlator.note_vouching(self.detector.vouching(data_now));
+        self.correlator.set_reporting_interval(self.detector.interval_ms());
+        self.correlator.set_monitored_services(self.detector.monitored_services(data_now));
         let before = self.correlator.suppressed();
         let events = self.correlator.ingest(&anomalies, &self.graph, self.facts_cache.facts.as_deref(), seen, data_now);
         let more = self.correlator.suppressed() - before;

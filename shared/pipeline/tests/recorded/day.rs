@@ -289,7 +289,7 @@ fn play(watch: &mut Watch, cluster: &mut Cluster, seconds: std::ops::Range<i64>,
 fn watch(marked: bool) -> Watch {
     let mut watch = Watch::new();
     if !marked {
-        (0..SERVICES.len()).for_each(|service| watch.detector.know(names(service)));
+        (0..SERVICES.len()).for_each(|service| watch.detector.register_workload(names(service)));
     }
     watch
 }

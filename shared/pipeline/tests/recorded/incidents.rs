@@ -102,8 +102,8 @@ impl Watch {
     fn tick(&mut self) {
         let now = self.now.expect("a signal came first");
         let anomalies = self.detector.tick(now);
-        self.correlator.keep_pace(self.detector.interval_ms());
-        self.correlator.note_vouching(self.detector.vouching(now));
+        self.correlator.set_reporting_interval(self.detector.interval_ms());
+        self.correlator.set_monitored_services(self.detector.monitored_services(now));
         let name = |a: &Anomaly| format!("{}/{}", a.service.namespace, a.service.name);
         self.seen.extend(anomalies.iter().map(|a| (name(a), a.symptom)));
         for event in self.correlator.ingest(&anomalies, &self.graph, None, now, now) {

@@ -45,7 +45,7 @@ fn attributes_spans_by_container_id() {
     let sent = all[0].resource().attributes["container.id"].clone();
     let pod = PodNames { containers: vec![sent], ..PodNames::default() };
     let pods = BTreeMap::from([("edge-7d4b9c6f5-x2x9k".to_owned(), pod)]);
-    detector.know(WorkloadNames { workload: ServiceId::new("east", "shop", "edge"), pods, ..WorkloadNames::default() });
+    detector.register_workload(WorkloadNames { workload: ServiceId::new("east", "shop", "edge"), pods, ..WorkloadNames::default() });
     assert!(all.iter().all(|signal| workload(&detector, signal) == "shop/edge"), "it calls itself gateway");
 }
 

@@ -19,7 +19,7 @@ use crate::snapshot::Snapshot;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{Before, PortError, PortResult, Proof};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -100,7 +100,7 @@ impl AwsTarget {
         plan::change(work, &self.at, &self.target, &reading.snapshot).map_err(|why| refused(&self.at, why))
     }
 
-    fn reading_of(&self, before: &Before) -> PortResult<Reading> {
+    fn reading_of(&self, before: &TargetSnapshot) -> PortResult<Reading> {
         if before.object != self.at {
             return Err(refused(&self.at, "the prepared state belongs to another object"));
         }
@@ -108,16 +108,16 @@ impl AwsTarget {
             .map_err(|e| PortError::Damaged { what: format!("the prepared state of {}", label(&self.at)), why: e.to_string() })
     }
 
-    pub(crate) async fn prepare(&self, work: &Work) -> PortResult<Before> {
+    pub(crate) async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let (reading, _) = self.read(self.aws.timing()).await?;
         let reading = reading.ok_or_else(|| PortError::NotFound { what: label(&self.at) })?;
         self.change_of(work, &reading)?;
         let content = serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
         let (resource_version, token) = (reading.version(), stamp::highest(&reading));
-        Ok(Before { object: self.at.clone(), resource_version, token, content })
+        Ok(TargetSnapshot { object: self.at.clone(), resource_version, token, content })
     }
 
-    pub(crate) async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
+    pub(crate) async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
         let entry = claimed.entry();
         if !self.aws.attempts.begin(entry) {
             return Err(refused(&self.at, "this claim was already attempted"));
@@ -131,7 +131,7 @@ impl AwsTarget {
     }
 
     /// Executes the action. Sets `effect_sent` if the write with the effect may have landed.
-    async fn try_once(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp, effect_sent: &mut bool) -> PortResult<Receipt> {
+    async fn try_once(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp, effect_sent: &mut bool) -> PortResult<Receipt> {
         let (entry, token) = (claimed.entry(), claimed.token());
         let reading = self.reading_of(before)?;
         if before.token.is_some_and(|current| current > token) {
@@ -182,7 +182,7 @@ impl AwsTarget {
         }
     }
 
-    fn receipt(&self, entry: &EntryId, read: &Reading, change: Change, made: &Reading, before: &Before, now: Timestamp) -> Receipt {
+    fn receipt(&self, entry: &EntryId, read: &Reading, change: Change, made: &Reading, before: &TargetSnapshot, now: Timestamp) -> Receipt {
         plan::receipt(AppliedChange {
             at: &self.at,
             entry,
@@ -199,7 +199,7 @@ impl AwsTarget {
         entry: &EntryId,
         token: FencingToken,
         work: &Work,
-        before: &Before,
+        before: &TargetSnapshot,
         now: Timestamp,
     ) -> PortResult<Proof> {
         let read = self.reading_of(before)?;

@@ -16,7 +16,7 @@ use crate::snapshot::Snapshot;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{Before, PortError, PortResult, Proof};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -110,7 +110,7 @@ impl AzureTarget {
         }
     }
 
-    fn reading_of(&self, before: &Before) -> PortResult<Reading> {
+    fn reading_of(&self, before: &TargetSnapshot) -> PortResult<Reading> {
         if before.object != self.at {
             return Err(refused(&self.at, "the prepared state belongs to another object"));
         }
@@ -118,15 +118,15 @@ impl AzureTarget {
             .map_err(|e| PortError::Damaged { what: format!("the prepared state of {}", label(&self.at)), why: e.to_string() })
     }
 
-    pub(crate) async fn prepare(&self, work: &Work) -> PortResult<Before> {
+    pub(crate) async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let reading = self.read().await?.ok_or_else(|| PortError::NotFound { what: label(&self.at) })?;
         self.change_of(work, &reading)?;
         self.check_write_permission().await?;
         let content = serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
-        Ok(Before { object: self.at.clone(), resource_version: reading.version, token: reading.snapshot.token, content })
+        Ok(TargetSnapshot { object: self.at.clone(), resource_version: reading.version, token: reading.snapshot.token, content })
     }
 
-    pub(crate) async fn execute(&self, claimed: &ClaimedAction, before: &Before, now: Timestamp) -> PortResult<Receipt> {
+    pub(crate) async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
         let entry = claimed.entry();
         let reading = self.reading_of(before)?;
         if before.token.is_some_and(|existing| existing > claimed.token()) {
@@ -163,7 +163,7 @@ impl AzureTarget {
         entry: &EntryId,
         token: FencingToken,
         work: &Work,
-        before: &Before,
+        before: &TargetSnapshot,
         now: Timestamp,
     ) -> PortResult<Proof> {
         let reading = self.reading_of(before)?;

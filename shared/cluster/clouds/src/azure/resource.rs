@@ -20,7 +20,7 @@ pub(super) enum Resource {
     Vmss { path: String },
 }
 
-/// The state of a resource before a claim, stored in [`picket_core::ports::Before::content`].
+/// The state of a resource before a claim, stored in [`picket_core::ports::TargetSnapshot::content`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Reading {
     pub snapshot: Snapshot,

@@ -4,19 +4,19 @@
 use crate::gate::Fault;
 use crate::fixture::{Cloud, KINDS, Kind, Fixture};
 use picket_clouds::CloudExecutor;
-use picket_core::ports::{Before, PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{TargetSnapshot, PortError, Proof, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{NOW, Sink as _, claimed};
 
 const CALLS_MAX: usize = 12;
 
-async fn prove(executor: &CloudExecutor, fixture: &Fixture<'_>, before: &Before) -> Result<Proof, PortError> {
+async fn prove(executor: &CloudExecutor, fixture: &Fixture<'_>, before: &TargetSnapshot) -> Result<Proof, PortError> {
     executor.prove(&"act-1".into(), FencingToken(7), &fixture.act(), before, NOW).await
 }
 
 /// Executes the action until its call number `at` meets the fault, and drops it there. Returns
 /// `false` if it has no such call.
-async fn crash(fixture: &Fixture<'_>, before: &Before, at: usize, fault: Fault) -> bool {
+async fn crash(fixture: &Fixture<'_>, before: &TargetSnapshot, at: usize, fault: Fault) -> bool {
     let gate = &fixture.cloud.proxy.gate;
     gate.arm(at, fault);
     let (executor, work) = (fixture.executor(), fixture.act());

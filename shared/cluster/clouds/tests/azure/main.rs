@@ -10,7 +10,7 @@ mod fixture;
 use gate::Fault;
 use picket_clouds::{AzureCredentialsFrom, CloudExecutor};
 use picket_core::action::Remediation;
-use picket_core::ports::{Before, PortError, PortResult, Proof, RemediationExecutor as _};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{NOW, Sink as _, claimed};
@@ -19,7 +19,7 @@ use fixture::{KINDS, Kind, Fixture};
 
 const CALLS_MAX: usize = 6;
 
-async fn prove(executor: &CloudExecutor, fixture: &Fixture, before: &Before) -> PortResult<Proof> {
+async fn prove(executor: &CloudExecutor, fixture: &Fixture, before: &TargetSnapshot) -> PortResult<Proof> {
     executor.prove(&"act-1".into(), FencingToken(7), &fixture.act(), before, NOW).await
 }
 

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 /// Field of receipts that contains the entry's id, as in the commit's trailer.
 pub(crate) const STAMP: &str = "/commit/Picket-Action-Id";
 
-/// Everything that was read before the claim. Stored in [`picket_core::ports::Before::content`].
+/// Everything that was read before the claim. Stored in [`picket_core::ports::TargetSnapshot::content`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Reading {
     /// The branch and its repository.

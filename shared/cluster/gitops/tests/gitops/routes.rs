@@ -5,7 +5,7 @@ use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{Before, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -36,18 +36,18 @@ impl Cluster {
 }
 
 impl RemediationExecutor for Cluster {
-    async fn prepare(&self, _: &Work) -> PortResult<Before> {
+    async fn prepare(&self, _: &Work) -> PortResult<TargetSnapshot> {
         self.note("prepare");
         let target = self.prepares.clone()?;
-        Ok(Before { object: Self::at(), resource_version: "12".into(), token: None, content: json!({ "target": target }) })
+        Ok(TargetSnapshot { object: Self::at(), resource_version: "12".into(), token: None, content: json!({ "target": target }) })
     }
 
-    async fn execute(&self, _: &ClaimedAction, before: &Before, _: Timestamp) -> PortResult<Receipt> {
+    async fn execute(&self, _: &ClaimedAction, before: &TargetSnapshot, _: Timestamp) -> PortResult<Receipt> {
         self.note("execute");
         Ok(Receipt { object: before.object.clone(), ..Receipt::default() })
     }
 
-    async fn prove(&self, _: &EntryId, _: FencingToken, _: &Work, _: &Before, _: Timestamp) -> PortResult<Proof> {
+    async fn prove(&self, _: &EntryId, _: FencingToken, _: &Work, _: &TargetSnapshot, _: Timestamp) -> PortResult<Proof> {
         self.note("prove");
         Ok(Proof::Absence)
     }
