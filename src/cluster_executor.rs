@@ -12,7 +12,7 @@ use picket_core::ports::{TargetSnapshot, PortResult, Proof, RemediationExecutor}
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_gitops::{DeliveryWatch, GitOpsExecutor, Routed, Routes, is_permission_error};
+use picket_gitops::{DeliveryWatch, GitOpsExecutor, Routed, Routes};
 use picket_kubernetes::KubernetesExecutor;
 
 /// All executors for one cluster. The target of an action decides which one is used.
@@ -50,7 +50,7 @@ impl ClusterExecutor {
             None => ClusterRoute::Direct(direct),
             Some(settings) => {
                 let git = GitOpsExecutor::open(&settings, &name, &wiring.data(&format!("git-{name}"))?, wiring.now())?;
-                ClusterRoute::Routed(Box::new(Routed::new(direct, git, Routes::of(&settings, &name), is_permission_error)))
+                ClusterRoute::Routed(Box::new(Routed::new(direct, git, Routes::of(&settings, &name))))
             }
         };
         let clouds = side_files::clouds(&wiring.config, cluster)?.map(|settings| CloudExecutor::new(&name, &settings)).transpose()?;

@@ -34,7 +34,7 @@ impl PrometheusConnection {
             Some(at) => {
                 let at = at?;
                 let objects = wiring::read_access(cluster, QUERY_TIMEOUT_MS).await;
-                let objects = objects.map_err(|error| PortError::Refused { what: at.to_string(), why: format!("{error:#}") })?;
+                let objects = objects.map_err(|error| PortError::refused(at.to_string(), format!("{error:#}")))?;
                 Ok(Self::Service(Box::new(objects), at))
             }
         }

@@ -62,10 +62,7 @@ impl Retriever {
         let mut by_id = BTreeMap::new();
         for (number, document) in documents.iter().enumerate() {
             if by_id.insert(document.id.clone(), number).is_some() {
-                return Err(PortError::Refused {
-                    what: "knowledge base".to_owned(),
-                    why: format!("two documents are called {}", document.id),
-                });
+                return Err(PortError::refused("knowledge base", format!("two documents are called {}", document.id)));
             }
         }
         let chunks: Vec<_> = documents.iter().enumerate().flat_map(|(number, document)| cut(number, document)).collect();

@@ -28,8 +28,6 @@ const SURE_RAMP_MS: i64 = 30_000;
 const SURE_RAMP_REPORTS: i64 = 6;
 /// A new revision this soon after an action of picket comes from that action.
 const PICKET_ROLLOUT_MS: i64 = 60_000;
-/// Part of the sentence that describes a rollback (`Action::sentence`).
-const ROLLED_BACK: &str = " back to revision ";
 /// Onsets this close together count as simultaneous, because detectors need some points.
 const ONSET_SLACK_MS: i64 = 20_000;
 /// Traffic that has been high for this long is not just a short wave.
@@ -169,7 +167,7 @@ pub fn change_before<'a>(
         .iter()
         .filter(|c| &c.service == service && c.kind == kind)
         .filter(|c| within_ms.contains(&first.since_ms(c.at)))
-        .filter(|c| kind == ChangeKind::Picket || !(by_picket(c, context) || was_rolled_back(c, first, context)))
+        .filter(|c| !(by_picket(c, context) || was_rolled_back(c, first, context)))
         .max_by_key(|c| c.at)
 }
 
@@ -180,7 +178,7 @@ fn by_picket(change: &ChangeEvent, context: &DiagnosisContext) -> bool {
     context
         .changes
         .iter()
-        .filter(|c| c.kind == ChangeKind::Picket && c.service == change.service)
+        .filter(|c| matches!(c.kind, ChangeKind::Picket | ChangeKind::PicketRollback) && c.service == change.service)
         .any(|c| within_ms.contains(&change.at.since_ms(c.at)))
 }
 
@@ -189,7 +187,7 @@ fn was_rolled_back(change: &ChangeEvent, first: Timestamp, context: &DiagnosisCo
     context
         .changes
         .iter()
-        .filter(|c| c.kind == ChangeKind::Picket && c.service == change.service && c.what.contains(ROLLED_BACK))
+        .filter(|c| c.kind == ChangeKind::PicketRollback && c.service == change.service)
         .any(|c| c.at > change.at && c.at < first)
 }
 

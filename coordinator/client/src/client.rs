@@ -101,7 +101,7 @@ impl CoordinatorClient {
     /// # Errors
     /// `Refused` if a PEM cannot be parsed or there is no endpoint.
     pub fn connect(config: ClientConfig) -> PortResult<Self> {
-        let refused = |why: String| PortError::Refused { what: "the coordinator's client".to_owned(), why };
+        let refused = |why: String| PortError::refused("the coordinator's client", why);
         if config.endpoints.is_empty() {
             return Err(refused("no endpoint is configured; name at least one `host:port`".to_owned()));
         }
@@ -269,7 +269,7 @@ impl CoordinatorClient {
         while let Some(chunk) = response.chunk().await.map_err(on_error)? {
             if body.len() + chunk.len() > max_bytes {
                 let why = format!("the response exceeds {max_bytes} bytes; request less data");
-                return Err(FailedAttempt { error: PortError::Refused { what: name.to_owned(), why }, retry: false, maybe_done: true });
+                return Err(FailedAttempt { error: PortError::refused(name, why), retry: false, maybe_done: true });
             }
             body.extend_from_slice(&chunk);
         }
@@ -304,7 +304,7 @@ impl CoordinatorClient {
 impl Coordinator for CoordinatorClient {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         let request = Request { request_id, command };
-        let refused = |why: String| PortError::Refused { what: format!("submit {}", request.request_id), why };
+        let refused = |why: String| PortError::refused(format!("submit {}", request.request_id), why);
         let text = serde_json::to_vec(&request).map_err(|e| refused(e.to_string()))?;
         if text.len() > COMMAND_MAX_BYTES {
             return Err(refused(format!("the command exceeds the limit of {COMMAND_MAX_BYTES} bytes: it has {}", text.len())));

@@ -41,7 +41,7 @@ impl FailedAttempt {
                 retry: true,
                 maybe_done: false,
             },
-            400..=499 => permanent(PortError::Refused { what, why }),
+            400..=499 => permanent(PortError::refused(what, why)),
             504 => Self { error: PortError::Timeout { what }, retry: true, maybe_done: true },
             _ => Self { error: PortError::Unavailable { what, why }, retry: true, maybe_done: true },
         }
@@ -82,7 +82,7 @@ impl FailedAttempt {
     fn untrusted(tls: &str, call: &str, endpoint: &str) -> Self {
         let why =
             format!("{endpoint} and this certificate do not trust each other ({tls}); check that both come from the same `picket` CA");
-        Self { error: PortError::Refused { what: call.to_owned(), why }, retry: false, maybe_done: false }
+        Self { error: PortError::refused(call, why), retry: false, maybe_done: false }
     }
 
     fn unreachable(why: &str, endpoint: &str) -> Self {
@@ -165,7 +165,7 @@ mod tests {
         }
         assert!(matches!(of(404).error, PortError::NotFound { .. }));
         assert!(matches!(of(409).error, PortError::Conflict { .. }));
-        assert_eq!(of(403).error, PortError::Refused { what: "submit".into(), why: "because".into() });
+        assert_eq!(of(403).error, PortError::refused("submit", "because"));
         let full = of(429);
         assert!(full.retry && !full.maybe_done && matches!(full.error, PortError::Full { retry_after_ms: 100, .. }));
         for status in [500, 502, 503, 504] {

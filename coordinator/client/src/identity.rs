@@ -4,7 +4,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::sync::Arc;
 
 fn refused(what: &str, why: impl ToString) -> PortError {
-    PortError::Refused { what: what.to_owned(), why: why.to_string() }
+    PortError::refused(what, why.to_string())
 }
 
 /// Builds a TLS configuration that trusts only the given CA and presents the given certificate.

@@ -44,10 +44,7 @@ impl<C> PerPerson<C> {
 
     fn of(&self, person: &ApproverName) -> PortResult<&C> {
         let name = person.person();
-        self.0.get(name.as_str()).ok_or_else(|| PortError::Refused {
-            what: format!("the coordinator as human:{name}"),
-            why: "there is no certificate for this person; issue one and restart".to_owned(),
-        })
+        self.0.get(name.as_str()).ok_or_else(|| PortError::refused(format!("the coordinator as human:{name}"), "there is no certificate for this person; issue one and restart"))
     }
 }
 

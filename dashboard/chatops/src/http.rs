@@ -60,7 +60,7 @@ impl Reply {
             StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Disposition::Retry(why()),
             s if s.is_server_error() => Disposition::Retry(why()),
             StatusCode::NOT_FOUND | StatusCode::GONE => Disposition::Fail(PortError::NotFound { what: format!("{what} ({})", why()) }),
-            _ => Disposition::Fail(PortError::Refused { what: what.to_owned(), why: why() }),
+            _ => Disposition::Fail(PortError::refused(what, why())),
         }
     }
 }

@@ -42,7 +42,7 @@ impl Secret {
     /// too long, or with white space or control characters. Errors never contain the content.
     pub fn read(path: &Path) -> PortResult<Self> {
         let what = || format!("the secret file {}", path.display());
-        let refused = |why: &str| PortError::Refused { what: what(), why: why.to_owned() };
+        let refused = |why: &str| PortError::refused(what(), why);
         let unavailable = |e: std::io::Error| PortError::Unavailable { what: what(), why: format!("{e}; is it mounted and readable?") };
         let mut bytes = Vec::new();
         std::fs::File::open(path).map_err(unavailable)?.take(BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unavailable)?;

@@ -138,7 +138,7 @@ impl<A: Approver> ChatOps<A> {
     /// Returns an error if the settings are invalid, a secret or the folder cannot be read, or the
     /// address cannot be bound. It names the key or file.
     pub async fn start(settings: &ChatOpsSettings, folder: &Path, approver: A, clocks: Clocks) -> PortResult<Self> {
-        let refused = |what: &str, why: String| PortError::Refused { what: what.to_owned(), why };
+        let refused = |what: &str, why: String| PortError::refused(what, why);
         if let Some(problem) = settings.problems("chatops").into_iter().next() {
             return Err(refused(&problem.key, problem.why));
         }
@@ -227,7 +227,7 @@ impl<A: Approver> ChatOps<A> {
     ) -> PortResult<()> {
         let transport = if !slack.bot_token_file.is_empty() {
             let file = TokenFile::open(&slack.bot_token_file);
-            let token = file.map_err(|e| PortError::Refused { what: "chatops.slack.bot_token_file".into(), why: e.to_string() })?;
+            let token = file.map_err(|e| PortError::refused("chatops.slack.bot_token_file", e.to_string()))?;
             Transport::bot(token, &slack.channel, &slack.api_url)?
         } else if !slack.webhook.is_empty() {
             Transport::webhook(&slack.webhook)?
@@ -241,7 +241,7 @@ impl<A: Approver> ChatOps<A> {
             key = Some(seal.clone());
             let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
             let origin = ResponseOrigin::new(&slack.response_origin)
-                .map_err(|why| PortError::Refused { what: "chatops.slack.response_origin".into(), why })?;
+                .map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
             let handler = PressHandler {
                 signing: Secret::read(Path::new(&slack.signing_secret_file))?,
                 key: seal,

@@ -34,6 +34,7 @@ impl History {
                 lines.push((now, line));
             }
         };
+        let has_abstained = record.diagnosis.as_ref().is_some_and(|diagnosis| matches!(diagnosis.verdict, Verdict::Abstained { .. }));
         if let Some(diagnosis) = record.diagnosis {
             let last = self.diagnoses.iter().rev().find(|d| d.incident == id);
             if last.is_none_or(|d| d.at != diagnosis.at && different(&d.verdict, &diagnosis.verdict)) {
@@ -53,7 +54,7 @@ impl History {
                 self.diagnoses.push(diagnosis);
             }
         }
-        if let Some(decision) = record.decision.filter(|d| !d.starts_with("abstained")) {
+        if let Some(decision) = record.decision.filter(|_| !has_abstained) {
             add_line(format!("-> {decision}"));
         }
         let mut incident = record.incident;

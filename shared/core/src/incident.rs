@@ -85,6 +85,7 @@ pub enum ChangeKind {
     Scaling,
     /// Configuration or flags.
     Configuration,
-    /// An action of Picket.
+    /// An action of Picket other than a rollback.
     Picket,
+    PicketRollback,
 }

@@ -53,6 +53,7 @@ pub enum PortError {
     Refused {
         what: String,
         why: String,
+        reason: RefusalReason,
     },
     /// The version that the write required no longer exists.
     #[error("{what} has changed since it was read")]
@@ -70,6 +71,30 @@ pub enum PortError {
         what: String,
         why: String,
     },
+}
+
+/// The kind of a refusal. Callers branch on this and never on the message.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub enum RefusalReason {
+    /// The request is invalid, or a rule forbids it.
+    Rejected,
+    /// The caller's credentials lack a permission. The request itself may be acceptable.
+    MissingPermission,
+}
+
+impl PortError {
+    pub fn refused(what: impl Into<String>, why: impl Into<String>) -> Self {
+        Self::Refused { what: what.into(), why: why.into(), reason: RefusalReason::Rejected }
+    }
+
+    pub fn missing_permission(what: impl Into<String>, why: impl Into<String>) -> Self {
+        Self::Refused { what: what.into(), why: why.into(), reason: RefusalReason::MissingPermission }
+    }
+
+    #[must_use]
+    pub const fn is_missing_permission(&self) -> bool {
+        matches!(self, Self::Refused { reason: RefusalReason::MissingPermission, .. })
+    }
 }
 
 pub type PortResult<T> = Result<T, PortError>;

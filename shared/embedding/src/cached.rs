@@ -73,7 +73,7 @@ impl<E: Embedder> Embedder for CachedEmbedder<E> {
             embeddings[index] = Some(embedding);
         }
         let whole: Option<Vec<_>> = embeddings.into_iter().collect();
-        whole.ok_or_else(|| PortError::Refused { what: "embedding".into(), why: "the embedder returned fewer vectors than texts".into() })
+        whole.ok_or_else(|| PortError::refused("embedding", "the embedder returned fewer vectors than texts"))
     }
 
     fn dimension(&self) -> usize {

@@ -108,7 +108,7 @@ fn read(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
 
 impl PairScorer for CrossEncoder {
     fn score(&self, query: &str, passages: &[&str]) -> PortResult<Vec<f32>> {
-        let refused = |why: String| PortError::Refused { what: "scoring passages".to_owned(), why };
+        let refused = |why: String| PortError::refused("scoring passages", why);
         if passages.len() > PASSAGES_MAX {
             return Err(refused(format!("{} passages in one call, at most {PASSAGES_MAX} are scored", passages.len())));
         }

@@ -94,7 +94,7 @@ impl MiniLm {
 
 impl Embedder for MiniLm {
     fn embed_tokens(&self, texts: &[String]) -> PortResult<Vec<Embedding>> {
-        let refused = |why: String| PortError::Refused { what: "embedding".to_owned(), why };
+        let refused = |why: String| PortError::refused("embedding", why);
         let cut = |text: &String| text.chars().take(CHARS_MAX).collect::<String>();
         let encodings: Vec<_> = texts
             .par_iter()

@@ -138,7 +138,7 @@ impl ClaimError {
     /// Classifies an error of the executor's `prepare`, which runs before the claim.
     fn from_prepare(error: PortError) -> Self {
         match error {
-            PortError::Refused { what, why } => Self::NotPossible(format!("{what}: {why}")),
+            PortError::Refused { what, why, .. } => Self::NotPossible(format!("{what}: {why}")),
             PortError::NotFound { .. } => Self::NotPossible(error.to_string()),
             _ => Self::Later(error),
         }
@@ -215,7 +215,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 self.registration = Some(Registration { epoch, restore_epoch: status.restore_epoch, fenced_stop: 0 });
                 Ok(epoch)
             }
-            other => Err(PortError::Refused { what: "register".into(), why: format!("{other:?}") }),
+            other => Err(PortError::refused("register", format!("{other:?}"))),
         }
     }
 

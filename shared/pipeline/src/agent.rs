@@ -17,7 +17,7 @@ use crate::agent::experience::{Experience, post_mortem};
 use crate::agent::ledger_symptoms::backward_compatible;
 use crate::agent::left_open::resolve_left_open;
 use crate::pages::has_open_page;
-use picket_core::action::Action;
+use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
@@ -423,7 +423,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.revision = page.revision;
         for entry in entries.iter().filter(|e| e.state == EntryState::Claimed) {
             let action = entry.work.action();
-            self.acts.push(ChangeEvent { service: action.service.clone(), kind: ChangeKind::Picket, at: now, what: action.sentence() });
+            let kind = match action.remediation {
+                Remediation::Rollback { .. } => ChangeKind::PicketRollback,
+                _ => ChangeKind::Picket,
+            };
+            self.acts.push(ChangeEvent { service: action.service.clone(), kind, at: now, what: action.sentence() });
         }
         self.acts.retain(|act| now.since_ms(act.at) < ACTS_KEPT_MS);
         entries.iter().for_each(|entry| self.denials.record(entry));

@@ -234,7 +234,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 (self.epoch, self.is_standby) = (Some(epoch), false);
                 Ok(epoch)
             }
-            other => Err(PortError::Refused { what: "register".into(), why: format!("{other:?}") }),
+            other => Err(PortError::refused("register", format!("{other:?}"))),
         }
     }
 
@@ -363,7 +363,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         match self.submit_facts("", Command::PostFacts { facts: Box::new(facts.clone()) }).await? {
             Answer::Refused { violations } => {
                 (self.epoch, self.is_standby) = (None, true);
-                Err(PortError::Refused { what: "facts".into(), why: format!("{violations:?}") })
+                Err(PortError::refused("facts", format!("{violations:?}")))
             }
             _ => Ok(()),
         }

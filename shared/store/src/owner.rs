@@ -168,7 +168,7 @@ impl<S: Store> StoreOwner<S> {
     /// Confirms a document. Every client of the bus can send this request, so only the signature identifies the person.
     async fn confirm(&self, confirmation: &Confirmation, signature: &str) -> PortResult<Answer> {
         let what = || format!("the document {}", confirmation.id);
-        let refuse = |why: &str| Err(PortError::Refused { what: what(), why: why.to_owned() });
+        let refuse = |why: &str| Err(PortError::refused(what(), why));
         let person = match (self.verify_signature)(&confirmation.statement(), signature) {
             Ok(Principal::Human(name)) => name,
             Ok(other) => return refuse(&format!("{other} is not a person")),

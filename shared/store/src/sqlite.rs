@@ -132,7 +132,7 @@ fn migrate(connection: &mut Connection, wanted: i64, now: Timestamp) -> Result<i
     transaction.execute_batch(VERSIONS)?;
     let current: i64 = transaction.query_row(sql::VERSION, [], |row| row.get(0))?;
     if let Some(why) = migrations::refusal_reason(current, wanted) {
-        return Err(PortError::Refused { what: "the store".to_owned(), why }.into());
+        return Err(PortError::refused("the store", why).into());
     }
     transaction.execute_batch(&migrations::between(current, wanted, now.0))?;
     transaction.commit()?;

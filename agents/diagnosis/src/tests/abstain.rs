@@ -349,7 +349,7 @@ fn does_not_blame_rolled_back_release() {
         let mut scene = Scene::new(200).rollout("index", 50).shows("index", Symptom::ErrorRateHigh, 160);
         if rolled_back {
             let what = "roll east/shop/index back to revision 3".to_owned();
-            scene.context.changes.push(ChangeEvent { service: id("index"), kind: ChangeKind::Picket, at: at(90), what });
+            scene.context.changes.push(ChangeEvent { service: id("index"), kind: ChangeKind::PicketRollback, at: at(90), what });
         }
         scene
     };

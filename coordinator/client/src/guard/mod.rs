@@ -285,7 +285,7 @@ fn check(options: &LeaseOptions) -> PortResult<()> {
             "a lease of {} ms is too short to rely on: leaders' clocks may differ by {} ms",
             options.ttl_ms, options.terms.clock_jump_ms
         );
-        return Err(PortError::Refused { what: "the lease".to_owned(), why });
+        return Err(PortError::refused("the lease", why));
     }
     Ok(())
 }
@@ -295,7 +295,7 @@ fn parse_grant(answer: Answer) -> PortResult<(BTreeMap<Scope, FencingToken>, Gra
         Answer::Leased { tokens, expires_at, preempt_at } => Ok((tokens, Granted { expires_at, preempt_at })),
         Answer::Refused { violations } => {
             let why = violations.iter().map(|v| v.reason.as_str()).collect::<Vec<_>>().join("; ");
-            Err(PortError::Refused { what: "the lease".to_owned(), why })
+            Err(PortError::refused("the lease", why))
         }
         other => Err(PortError::Damaged { what: "the answer to a lease".to_owned(), why: format!("{other:?}") }),
     }

@@ -38,7 +38,7 @@ impl Alertmanager {
     /// # Errors
     /// `Refused` if the address is invalid or the file contains no token.
     pub fn new(http: Http, settings: &SilenceSettings) -> PortResult<Self> {
-        let refused = |key: &str, why: String| PortError::Refused { what: format!("chatops.answers.silences.{key}"), why };
+        let refused = |key: &str, why: String| PortError::refused(format!("chatops.answers.silences.{key}"), why);
         let has_token = !settings.token_file.is_empty();
         let url = server_url(&settings.url, has_token).map_err(|why| refused("url", why))?;
         let token =

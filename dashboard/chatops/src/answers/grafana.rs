@@ -31,7 +31,7 @@ impl GrafanaAnnotations {
     /// # Errors
     /// `Refused` if the address is invalid or the file contains no token.
     pub fn new(http: Http, settings: &GrafanaSettings) -> PortResult<Self> {
-        let refused = |key: &str, why: String| PortError::Refused { what: format!("chatops.answers.grafana.{key}"), why };
+        let refused = |key: &str, why: String| PortError::refused(format!("chatops.answers.grafana.{key}"), why);
         let url = server_url(&settings.url, true).map_err(|why| refused("url", why))?;
         let token = TokenFile::open(&settings.token_file).map_err(|e| refused("token_file", e.to_string()))?;
         Ok(Self { http, url, token })

@@ -118,7 +118,7 @@ impl Silences {
     /// since it was shown or is no longer needed. Otherwise the error of the Alertmanager.
     pub async fn confirm(&self, incident: &IncidentId, digest: &Digest, by: &str) -> PortResult<Proposal> {
         let _one = self.confirming.lock().await;
-        let refused = |why: String| PortError::Refused { what: "the silence".to_owned(), why };
+        let refused = |why: String| PortError::refused("the silence", why);
         let mut proposal = self.of(incident).ok_or_else(|| PortError::NotFound { what: format!("a silence for {incident}") })?;
         let now = (self.wall)();
         if let Some(by) = &proposal.silenced_by {

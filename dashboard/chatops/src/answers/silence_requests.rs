@@ -46,7 +46,7 @@ impl SilenceRequest {
 
     /// Returns the person who has signed the confirmation.
     fn signer(&self, signer_of: &SignerOf) -> PortResult<Principal> {
-        let refused = |why: String| PortError::Refused { what: "the confirmation".to_owned(), why };
+        let refused = |why: String| PortError::refused("the confirmation", why);
         if self.signature.is_empty() {
             return Err(refused("it is not signed; use `picket` of this release to confirm".to_owned()));
         }

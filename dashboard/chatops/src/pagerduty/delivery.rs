@@ -28,7 +28,7 @@ impl PagerDutyDelivery {
     /// `Refused` if the key does not consist of 32 letters and digits, or if
     /// the address is invalid.
     pub fn new(http: Http, url: &str, routing_key: Secret, dashboard: Dashboard, clock: Clock) -> PortResult<Self> {
-        let refused = |what: &str, why: String| PortError::Refused { what: what.to_owned(), why };
+        let refused = |what: &str, why: String| PortError::refused(what, why);
         let url = parse_secure_url(url).map_err(|why| refused("pagerduty.url", why))?;
         let key = routing_key.expose();
         if key.len() != 32 || !key.bytes().all(|b| b.is_ascii_alphanumeric()) {

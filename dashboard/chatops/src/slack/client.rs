@@ -53,7 +53,7 @@ impl Transport {
     /// # Errors
     /// `Refused` if the address is invalid.
     pub fn webhook(address: &Secret) -> PortResult<Self> {
-        parse_secure_url(address.expose()).map(Self::Webhook).map_err(|why| PortError::Refused { what: "slack.webhook".into(), why })
+        parse_secure_url(address.expose()).map(Self::Webhook).map_err(|why| PortError::refused("slack.webhook", why))
     }
 
     /// Posts as a bot.
@@ -61,7 +61,7 @@ impl Transport {
     /// # Errors
     /// `Refused` if the address of the Web API is invalid.
     pub fn bot(token: impl Into<BotToken>, channel: &str, api: &str) -> PortResult<Self> {
-        let api = parse_secure_url(api).map_err(|why| PortError::Refused { what: "slack.api_url".into(), why })?;
+        let api = parse_secure_url(api).map_err(|why| PortError::refused("slack.api_url", why))?;
         Ok(Self::Bot { token: token.into(), channel: channel.to_owned(), api })
     }
 }
@@ -138,11 +138,11 @@ impl SlackClient {
     pub async fn read(&self, method: &str, query: &[(&str, &str)]) -> PortResult<Value> {
         let Transport::Bot { token, api, .. } = &self.transport else { return Err(no_bot(method)) };
         let what = format!("Slack's {method}");
-        let mut url = api.join(method).map_err(|e| PortError::Refused { what: what.clone(), why: e.to_string() })?;
+        let mut url = api.join(method).map_err(|e| PortError::refused(what.clone(), e.to_string()))?;
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
-        let reply = self.http.get(&what, &url, Some(&token.current()), |reply| classify(&what, reply)).await?;
+        let reply = self.http.get(&what, &url, Some(&token.current()), |reply| classify(method, &what, reply)).await?;
         serde_json::from_slice(&reply.body).map_err(|e| PortError::Unavailable { what, why: e.to_string() })
     }
 
@@ -158,14 +158,14 @@ impl SlackClient {
     async fn call(&self, method: &str, body: &Value) -> PortResult<ApiResponse> {
         let Transport::Bot { token, api, .. } = &self.transport else { return Err(no_bot(method)) };
         let what = format!("Slack's {method}");
-        let url = api.join(method).map_err(|e| PortError::Refused { what: what.clone(), why: e.to_string() })?;
+        let url = api.join(method).map_err(|e| PortError::refused(what.clone(), e.to_string()))?;
         let shown = token.current();
-        let mut posted = self.http.post(&what, &url, Some(&shown), body, |reply| classify(&what, reply)).await;
+        let mut posted = self.http.post(&what, &url, Some(&shown), body, |reply| classify(method, &what, reply)).await;
         // The message was not posted. Retry if the token has been renewed in the meantime.
         if matches!(posted, Err(PortError::Refused { .. }))
             && let Some(renewed) = token.in_place_of(&shown)
         {
-            posted = self.http.post(&what, &url, Some(&renewed), body, |reply| classify(&what, reply)).await;
+            posted = self.http.post(&what, &url, Some(&renewed), body, |reply| classify(method, &what, reply)).await;
         }
         serde_json::from_slice(&posted?.body)
             .map_err(|_| PortError::Unavailable { what, why: "the response is not JSON".to_owned() })
@@ -173,11 +173,11 @@ impl SlackClient {
 }
 
 fn no_bot(method: &str) -> PortError {
-    PortError::Refused { what: method.to_owned(), why: "there is no bot token".to_owned() }
+    PortError::refused(method, "there is no bot token")
 }
 
 /// Evaluates a response. The Web API reports errors with status 200.
-fn classify(what: &str, reply: &Reply) -> Disposition {
+fn classify(method: &str, what: &str, reply: &Reply) -> Disposition {
     match reply.by_status(what) {
         Disposition::Done => {}
         other => return other,
@@ -189,11 +189,11 @@ fn classify(what: &str, reply: &Reply) -> Disposition {
             let error = crate::text::clean(&response.error.unwrap_or_default(), 100);
             if TRANSIENT_ERRORS.contains(&error.as_str()) {
                 Disposition::Retry(error)
-            } else if NOT_EDITABLE_ERRORS.contains(&error.as_str()) && what.ends_with("chat.update") {
+            } else if NOT_EDITABLE_ERRORS.contains(&error.as_str()) && method == "chat.update" {
                 Disposition::Fail(PortError::NotFound { what: format!("the message ({error})") })
             } else {
                 let why = format!("{error}; check the app's scopes, channel and token");
-                Disposition::Fail(PortError::Refused { what: what.to_owned(), why })
+                Disposition::Fail(PortError::refused(what, why))
             }
         }
     }

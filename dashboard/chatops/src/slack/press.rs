@@ -189,7 +189,7 @@ impl<A: Approver> PressHandler<A> {
                     Verb::Approve => self.approver.approve(person, id, entry, press.digest.clone(), press.stop_epoch).await,
                     Verb::Deny => self.approver.deny(person, id, entry, "denied in Slack, no reason given".to_owned()).await,
                     Verb::Silence => {
-                        Err(PortError::Refused { what: "the ledger".to_owned(), why: "a silence is not one of its entries".to_owned() })
+                        Err(PortError::refused("the ledger", "a silence is not one of its entries"))
                     }
                 }
             };

@@ -25,7 +25,7 @@ impl TeamsDelivery {
     /// # Errors
     /// `Refused` if the address is invalid.
     pub fn new(http: Http, webhook: &Secret, dashboard: Dashboard, clock: Clock) -> PortResult<Self> {
-        let webhook = parse_secure_url(webhook.expose()).map_err(|why| PortError::Refused { what: "teams.webhook".into(), why })?;
+        let webhook = parse_secure_url(webhook.expose()).map_err(|why| PortError::refused("teams.webhook", why))?;
         Ok(Self { http, webhook, dashboard, clock })
     }
 }

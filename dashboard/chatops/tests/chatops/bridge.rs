@@ -298,7 +298,7 @@ impl Drop for Fixture {
 #[tokio::test]
 async fn retries_rejected_questions_but_not_updates() {
     let mut fixture = Fixture::new(8);
-    let refused = || PortError::Refused { what: "Slack".into(), why: "invalid_blocks".into() };
+    let refused = || PortError::refused("Slack", "invalid_blocks");
     *fixture.channel.fails.lock().unwrap() = vec![refused(), refused(), refused()];
     fixture.ledger.put(awaiting_approval("act-1"));
     fixture.follower.step().await.unwrap();
@@ -314,7 +314,7 @@ async fn retries_rejected_questions_but_not_updates() {
 #[tokio::test]
 async fn stops_retrying_expired_question() {
     let mut fixture = Fixture::new(8);
-    let refused = || PortError::Refused { what: "Slack".into(), why: "invalid_blocks".into() };
+    let refused = || PortError::refused("Slack", "invalid_blocks");
     *fixture.channel.fails.lock().unwrap() = vec![refused(); 2000];
     fixture.ledger.put(awaiting_approval("act-1"));
     fixture.follower.step().await.unwrap();

@@ -46,7 +46,7 @@ struct Caller {
 fn failed(what: &str, why: NoAnswer) -> PortError {
     match why {
         NoAnswer::Timeout => PortError::Timeout { what: what.to_owned() },
-        NoAnswer::Refused(why) => PortError::Refused { what: what.to_owned(), why },
+        NoAnswer::Refused(why) => PortError::refused(what, why),
     }
 }
 

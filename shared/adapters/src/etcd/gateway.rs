@@ -37,7 +37,7 @@ impl CallError {
         match self {
             Self::NoResponse(why) => PortError::Unavailable { what: etcd.to_owned(), why },
             Self::Status { code, message } if is_transient(code) => PortError::Unavailable { what: etcd.to_owned(), why: message },
-            Self::Status { code, message } => PortError::Refused { what: etcd.to_owned(), why: format!("{message} (code {code})") },
+            Self::Status { code, message } => PortError::refused(etcd, format!("{message} (code {code})")),
         }
     }
 }

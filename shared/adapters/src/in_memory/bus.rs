@@ -93,7 +93,7 @@ impl InMemoryBus {
         let filter = state.filters.entry(from.durable.clone()).or_insert_with(|| from.filter.clone());
         if *filter != from.filter {
             let why = format!("the durable consumer exists with the filter `{filter}`, not `{}`: choose another durable name", from.filter);
-            return Err(PortError::Refused { what: format!("consumer {}", from.durable), why });
+            return Err(PortError::refused(format!("consumer {}", from.durable), why));
         }
         let after = state.acknowledged.get(&from.durable).copied().unwrap_or(0);
         let first = state.batches.partition_point(|(sequence, ..)| *sequence <= after);

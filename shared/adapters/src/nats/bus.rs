@@ -101,7 +101,7 @@ impl JetStreamBus {
 impl Bus for JetStreamBus {
     async fn publish(&self, batch: &SignalBatch, dedupe: &Digest) -> PortResult<()> {
         let subject = batch.subject();
-        let payload = payload::encode(batch).map_err(|why| PortError::Refused { what: format!("publishing to {subject}"), why })?;
+        let payload = payload::encode(batch).map_err(|why| PortError::refused(format!("publishing to {subject}"), why))?;
         let mut headers = HeaderMap::new();
         headers.insert(NATS_MESSAGE_ID, dedupe.0.as_str());
         headers.insert(payload::ENCODING, payload::GZIP);
@@ -149,7 +149,7 @@ fn publish_error(what: &str, error: &PublishError) -> PortError {
     let why = std::error::Error::source(error).map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
     match error.kind() {
         PublishErrorKind::TimedOut => PortError::Timeout { what },
-        PublishErrorKind::MaxPayloadExceeded => PortError::Refused { what, why },
+        PublishErrorKind::MaxPayloadExceeded => PortError::refused(what, why),
         PublishErrorKind::MaxAckPending => PortError::Full { what, retry_after_ms: 500 },
         // The server returns these messages for a full stream with `DiscardPolicy::New` and for a full disk.
         _ if why.contains("maximum bytes exceeded") || why.contains("maximum messages exceeded") || why.contains("insufficient") => {

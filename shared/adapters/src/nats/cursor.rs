@@ -46,7 +46,7 @@ impl Cursor {
         let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
         if from.durable.is_empty() || from.durable.len() > 128 || !from.durable.bytes().all(plain) {
             let why = "a durable name must consist of 1 to 128 letters, digits, - and _".to_owned();
-            return Err(PortError::Refused { what: format!("consumer `{}`", from.durable), why });
+            return Err(PortError::refused(format!("consumer `{}`", from.durable), why));
         }
         Ok(Self { from, consumer: None, pending: VecDeque::new(), floor: 0 })
     }
@@ -202,7 +202,7 @@ impl Cursor {
 
     fn filter_mismatch(&self, found: &str) -> PortError {
         let why = format!("the durable consumer exists with the filter `{found}`, not `{}`: choose another durable name", self.from.filter);
-        PortError::Refused { what: format!("consumer {}", self.from.durable), why }
+        PortError::refused(format!("consumer {}", self.from.durable), why)
     }
 }
 

@@ -79,7 +79,7 @@ impl IncomingQuestion {
     /// Returns `Unavailable` if the connection is closed, and `Refused` if the compressed answer exceeds the server's limit.
     pub async fn answer(self, answer: &[u8]) -> PortResult<()> {
         let mut packed = Vec::new();
-        let refused = |why: String| PortError::Refused { what: "an answer".to_owned(), why };
+        let refused = |why: String| PortError::refused("an answer", why);
         GzEncoder::new(answer, Compression::fast()).read_to_end(&mut packed).map_err(|error| refused(error.to_string()))?;
         let limit = self.client.server_info().max_payload;
         if packed.len() > limit {

@@ -91,7 +91,7 @@ async fn ensure(context: &Context, wanted: Config) -> PortResult<Stream> {
         "the server did not apply the requested settings ({}): use nats-server 2.9 or newer, or delete the stream",
         different.join("; ")
     );
-    Err(PortError::Refused { what: format!("NATS stream {name}"), why })
+    Err(PortError::refused(format!("NATS stream {name}"), why))
 }
 
 /// A server silently ignores unknown options, so only the configuration that it reports reveals them.

@@ -15,7 +15,7 @@ pub fn topic_subject(topic: &str) -> PortResult<String> {
         return Ok(format!("{ROOT}{topic}"));
     }
     let why = "a topic must consist of dot-separated tokens of letters, digits, - and _, and have at most 255 bytes".to_owned();
-    Err(PortError::Refused { what: format!("topic `{topic}`"), why })
+    Err(PortError::refused(format!("topic `{topic}`"), why))
 }
 
 /// Returns the values after revision `since` of the topics that start with `prefix`, oldest first. Sends one request per value, plus one to find the end.

@@ -50,7 +50,7 @@ impl<B: Bus> BusIngestor<B> {
 
     async fn publish(&self, batch: &SignalBatch, deadline: Instant) -> PortResult<()> {
         let content =
-            serde_json::to_vec(batch).map_err(|error| PortError::Refused { what: "a batch".to_owned(), why: error.to_string() })?;
+            serde_json::to_vec(batch).map_err(|error| PortError::refused("a batch", error.to_string()))?;
         let key = Digest::of(&content);
         let mut pause_ms = 25;
         loop {

@@ -87,5 +87,5 @@ fn truncate(text: &str) -> &str {
 }
 
 fn refused(why: String) -> PortError {
-    PortError::Refused { what: SERVER.to_owned(), why }
+    PortError::refused(SERVER, why)
 }

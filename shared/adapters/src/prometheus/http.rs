@@ -32,7 +32,7 @@ impl HttpTransport {
     /// # Errors
     /// Returns `Refused` if the URL or the token file is invalid, or if the token would be sent unencrypted.
     pub fn new(cluster: &Cluster) -> PortResult<Self> {
-        let refused = |key: &str, why: String| PortError::Refused { what: SERVER.to_owned(), why: format!("{key}: {why}") };
+        let refused = |key: &str, why: String| PortError::refused(SERVER, format!("{key}: {why}"));
         let wrong = |why: String| refused("prometheus_url", why);
         // Errors never quote the URL, because it may contain a password.
         let mut url = reqwest::Url::parse(cluster.prometheus_url.trim()).map_err(|error| wrong(format!("invalid URL ({error})")))?;
@@ -78,7 +78,7 @@ impl Transport for HttpTransport {
         while let Some(chunk) = response.chunk().await.map_err(failed)? {
             if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
                 let why = format!("the response is longer than {} MiB", RESPONSE_BYTES_MAX >> 20);
-                return Err(PortError::Refused { what: SERVER.to_owned(), why });
+                return Err(PortError::refused(SERVER, why));
             }
             body.extend_from_slice(&chunk);
         }

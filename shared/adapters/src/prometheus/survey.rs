@@ -99,7 +99,7 @@ async fn require_one_cluster<T: Transport>(server: &Prometheus<T>, matchers: &st
         named.join(", "),
         named.first().unwrap_or(&"NAME")
     );
-    Err(PortError::Refused { what: SERVER.to_owned(), why })
+    Err(PortError::refused(SERVER, why))
 }
 
 #[cfg(test)]

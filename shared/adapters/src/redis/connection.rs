@@ -101,7 +101,7 @@ impl Connection {
             ErrorKind::Io | ErrorKind::Server(BusyLoading | ClusterDown | MasterDown | ReadOnly | TryAgain) => {
                 PortError::Unavailable { what, why }
             }
-            _ => PortError::Refused { what, why },
+            _ => PortError::refused(what, why),
         }
     }
 }

@@ -154,7 +154,7 @@ impl AuditLog for SqliteAuditLog {
 fn canonicalize(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
     stabilize_floats(&mut entry.detail);
     let text =
-        serde_json::to_string(&entry).map_err(|error| PortError::Refused { what: "audit entry".to_owned(), why: error.to_string() })?;
+        serde_json::to_string(&entry).map_err(|error| PortError::refused("audit entry", error.to_string()))?;
     Ok((entry, text))
 }
 

@@ -92,10 +92,7 @@ impl CloudExecutor {
 
     fn backend(&self, work: &Work) -> PortResult<&Backend> {
         let service = &work.action().service;
-        self.backends.get(service).ok_or_else(|| PortError::Refused {
-            what: service.to_string(),
-            why: "no cloud target is configured for it (clouds.targets)".to_owned(),
-        })
+        self.backends.get(service).ok_or_else(|| PortError::refused(service.to_string(), "no cloud target is configured for it (clouds.targets)"))
     }
 }
 

@@ -24,5 +24,5 @@ pub(crate) fn label(at: &ObjectRef) -> String {
 
 /// Creates an error for a request that is not possible on this object.
 pub(crate) fn refused(at: &ObjectRef, why: impl Into<String>) -> PortError {
-    PortError::Refused { what: label(at), why: why.into() }
+    PortError::refused(label(at), why)
 }

@@ -114,10 +114,7 @@ impl GitOpsExecutor {
     }
 
     fn location_of(&self, service: &ServiceId) -> PortResult<&Location> {
-        self.location(service).ok_or_else(|| PortError::Refused {
-            what: format!("a change of {service} in git"),
-            why: format!("no entry of the GitOps settings has the namespace {} of {}", service.namespace, service.cluster),
-        })
+        self.location(service).ok_or_else(|| PortError::refused(format!("a change of {service} in git"), format!("no entry of the GitOps settings has the namespace {} of {}", service.namespace, service.cluster)))
     }
 
     fn now(&self) -> Timestamp {
@@ -233,7 +230,7 @@ async fn trigger_sync(location: &Location, commit: &str, now: Timestamp) {
 /// up would leave open whether the write can still land.
 fn retryable(error: PortError) -> PortError {
     match error {
-        PortError::Refused { what, why } => PortError::Unavailable { what, why },
+        PortError::Refused { what, why, .. } => PortError::Unavailable { what, why },
         other => other,
     }
 }

@@ -144,7 +144,7 @@ impl Api {
 
     /// Creates a `Refused` error about this server.
     pub(crate) fn refused(&self, why: &str) -> PortError {
-        PortError::Refused { what: self.what.to_owned(), why: why.to_owned() }
+        PortError::refused(self.what, why)
     }
 
     /// Creates an `Unavailable` error about this server.

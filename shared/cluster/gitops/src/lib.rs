@@ -23,5 +23,5 @@ mod yaml;
 
 pub use delivery::{ArgoCd, Controller, Delivery, DeliveryController, DeliveryWatch, Flux, ManagedBy, managed_by};
 pub use executor::{Clock, GitOpsError, GitOpsExecutor};
-pub use routed::{Routed, Routes, is_permission_error};
+pub use routed::{Routed, Routes};
 pub use settings::{ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsProblem, GitOpsSettings, Route};

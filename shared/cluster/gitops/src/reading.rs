@@ -184,5 +184,5 @@ async fn read_for_undo(location: &Location, head: &str, at: &ObjectRef, receipt:
 
 pub(crate) fn refused(at: &ObjectRef, why: &str) -> PortError {
     let kind = at.kind.strip_prefix(IN_GIT).unwrap_or(&at.kind);
-    PortError::Refused { what: format!("{kind} {}/{} in git", at.namespace, at.name), why: why.to_owned() }
+    PortError::refused(format!("{kind} {}/{} in git", at.namespace, at.name), why)
 }

@@ -32,14 +32,6 @@ impl Routes {
     }
 }
 
-/// Returns true if the Kubernetes executor was refused for missing permissions, either by its own
-/// check or by the API server (403).
-#[must_use]
-pub fn is_permission_error(error: &PortError) -> bool {
-    let PortError::Refused { why, .. } = error else { return false };
-    let refusals = ["credentials do not allow", "is forbidden:", "cannot get", "cannot list", "cannot patch", "cannot create"];
-    refusals.iter().any(|words| why.contains(words))
-}
 
 /// Executes actions through the Kubernetes API or through git. `prepare` chooses the route, and its
 /// result records the choice.
@@ -48,14 +40,11 @@ pub struct Routed<D, G> {
     direct: D,
     git: G,
     routes: Routes,
-    is_forbidden: fn(&PortError) -> bool,
 }
 
 impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
-    /// `is_forbidden` must return true for errors caused by missing permissions.
-    /// [`is_permission_error`] does this for the Kubernetes executor.
-    pub const fn new(direct: D, git: G, routes: Routes, is_forbidden: fn(&PortError) -> bool) -> Self {
-        Self { direct, git, routes, is_forbidden }
+    pub const fn new(direct: D, git: G, routes: Routes) -> Self {
+        Self { direct, git, routes }
     }
 
     /// Returns the Kubernetes executor.
@@ -72,7 +61,7 @@ impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
     /// would revert the write.
     async fn fall_back(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let why = match self.direct.prepare(work).await {
-            Err(error) if (self.is_forbidden)(&error) => error.to_string(),
+            Err(error) if error.is_missing_permission() => error.to_string(),
             Ok(before) => match before.content.get("target").and_then(managed_by) {
                 Some(controller) => format!("{controller} would revert a direct write"),
                 None => return Ok(before),
@@ -81,7 +70,7 @@ impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
         };
         tracing::info!(%why, "routing the action through git");
         self.git.prepare(work).await.map_err(|error| match error {
-            PortError::Refused { what, why: no } => PortError::Refused { what, why: format!("{no} (a direct write is not possible either: {why})") },
+            PortError::Refused { what, why: no, .. } => PortError::refused(what, format!("{no} (a direct write is not possible either: {why})")),
             other => other,
         })
     }
@@ -128,7 +117,7 @@ impl<D: RemediationExecutor, G: RemediationExecutor> RemediationExecutor for Rou
             (Work::Do { .. }, Some(_)) => {
                 self.git.fence(work, token).await?;
                 match self.direct.fence(work, token).await {
-                    Err(error) if (self.is_forbidden)(&error) => Ok(()),
+                    Err(error) if error.is_missing_permission() => Ok(()),
                     done => done,
                 }
             }

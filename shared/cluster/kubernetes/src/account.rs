@@ -79,7 +79,7 @@ impl ObserverAccount {
         let what = || format!("token of {}/{ACCOUNT}", self.account_namespace);
         let answer = server.call(what(), Call::Write, "POST", path, "application/json", request.to_string().into_bytes()).await?;
         let token = answer.pointer("/status/token").and_then(Value::as_str);
-        token.map(ToOwned::to_owned).ok_or_else(|| PortError::Refused { what: what(), why: "the response contains no token".to_owned() })
+        token.map(ToOwned::to_owned).ok_or_else(|| PortError::refused(what(), "the response contains no token"))
     }
 }
 

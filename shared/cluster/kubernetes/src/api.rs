@@ -126,7 +126,7 @@ impl ApiObjects {
         let path =
             format!("{}/{pod}/log?container={}&previous=true&tailLines={lines}", Kind::Pod.path(Some(namespace)), percent_encode(container));
         let request = Request::builder().uri(&path).body(Vec::new());
-        let request = request.map_err(|error| PortError::Refused { what: what.clone(), why: format!("{path} is not a valid path: {error}") })?;
+        let request = request.map_err(|error| PortError::refused(what.clone(), format!("{path} is not a valid path: {error}")))?;
         let read = self.transport.send_authenticated(request, |request| async { Ok(self.transport.client.request_text(request).await?) });
         let text = tokio::time::timeout(self.transport.timeout, read).await.unwrap_or(Err(RequestError::TimedOut));
         let text = text.map_err(|error| port_error(&what, Call::Read, error))?;
@@ -195,7 +195,7 @@ impl<W: ApiTransport> ApiObjects<W> {
             .header("accept", "application/json")
             .header("content-type", content_type)
             .body(body)
-            .map_err(|e| PortError::Refused { what: what.clone(), why: format!("{path} is not a valid path: {e}") })?;
+            .map_err(|e| PortError::refused(what.clone(), format!("{path} is not a valid path: {e}")))?;
         self.transport.send(request).await.map_err(|e| port_error(&what, call, e))
     }
 
@@ -215,7 +215,7 @@ impl<W: ApiTransport> ApiObjects<W> {
         let path = format!("{}?limit={PAGE_LIMIT}{next}{}", kind.path(namespace), field_selector(kind));
         let what = format!("list of {}", kind.plural());
         let request = Request::builder().uri(&path).header("accept", accept_header(kind, "PartialObjectMetadataList")).body(Vec::new());
-        let request = request.map_err(|error| PortError::Refused { what: what.clone(), why: format!("{path} is not a valid path: {error}") })?;
+        let request = request.map_err(|error| PortError::refused(what.clone(), format!("{path} is not a valid path: {error}")))?;
         let mut page = self.transport.send(request).await.map_err(|error| port_error(&what, Call::Read, error))?;
         let text = |pointer: &str| page.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty()).map(ToOwned::to_owned);
         let (version, next) = (text("/metadata/resourceVersion").unwrap_or_default(), text("/metadata/continue"));
@@ -242,7 +242,7 @@ fn name(at: &ObjectRef) -> String {
 
 /// Checks that the name is valid in Kubernetes, because it becomes part of a path.
 fn validate_ref(at: &ObjectRef) -> PortResult<Kind> {
-    let refused = |why: &str| PortError::Refused { what: name(at), why: why.to_owned() };
+    let refused = |why: &str| PortError::refused(name(at), why);
     let plain = |text: &str| {
         !text.is_empty()
             && text.len() <= 253
@@ -279,7 +279,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
                 return Ok(items);
             }
         }
-        Err(PortError::Refused { what: format!("list of {}", kind.plural()), why: format!("more than {PAGES_MAX} pages") })
+        Err(PortError::refused(format!("list of {}", kind.plural()), format!("more than {PAGES_MAX} pages")))
     }
 
     async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {

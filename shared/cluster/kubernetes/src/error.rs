@@ -64,8 +64,15 @@ fn by_status(what: &str, call: Call, code: u16, message: &str) -> PortError {
             Call::Read => PortError::Unavailable { what: what.to_owned(), why: message.to_owned() },
             Call::Write => PortError::Timeout { what: what.to_owned() },
         },
-        _ => PortError::Refused { what: what.to_owned(), why: message.to_owned() },
+        403 if is_from_authorizer(message) => PortError::missing_permission(what, message),
+        _ => PortError::refused(what, message),
     }
+}
+
+/// The authorizer, admission policies and quotas all respond with 403 and the reason `Forbidden`. Only the message distinguishes them.
+fn is_from_authorizer(message: &str) -> bool {
+    let after_user = || message.split_once("forbidden: ")?.1.strip_prefix("User \"");
+    !message.starts_with("admission webhook") && after_user().is_some_and(|rest| rest.contains("\" cannot "))
 }
 
 /// Returns false only if there was no connection, because then the request had no effect.
@@ -79,6 +86,17 @@ fn was_sent(error: &kube::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_authorizer_reports_a_missing_permission() {
+        let is_missing = |why: &str| {
+            let message = format!("deployments.apps \"cart\" is forbidden: {why}");
+            by_status("x", Call::Write, 403, &message).is_missing_permission()
+        };
+        assert!(is_missing(r#"User "actuator" cannot patch resource "deployments" in API group "apps""#));
+        assert!(!is_missing("ValidatingAdmissionPolicy 'freeze' with binding 'freeze' denied request: you cannot patch during the sale"));
+        assert!(!is_missing("exceeded quota: team, requested: count/deployments.apps=1"));
+    }
 
     #[test]
     fn unknown_write_result_is_a_timeout() {

@@ -132,7 +132,8 @@ impl<O: Objects> Executor<O> {
         }
         let verb = if reading.target.is_some() { "patch" } else { "create" };
         if !self.objects.may(verb, &at).await? {
-            return Err(refused(&at, &format!("the actuator's credentials do not allow `{verb}`")));
+            let why = format!("the actuator's credentials do not allow `{verb}`");
+            return Err(PortError::missing_permission(describe(&at), why));
         }
         let token = reading.target.as_ref().and_then(stamp::token);
         let mut tried = fields.clone();
@@ -268,7 +269,11 @@ pub(super) fn version(object: Option<&Value>) -> String {
 }
 
 fn refused(at: &ObjectRef, why: &str) -> PortError {
-    PortError::Refused { what: format!("{} {}/{}", at.kind, at.namespace, at.name), why: why.to_owned() }
+    PortError::refused(describe(at), why)
+}
+
+fn describe(at: &ObjectRef) -> String {
+    format!("{} {}/{}", at.kind, at.namespace, at.name)
 }
 
 pub(super) fn blank(at: &ObjectRef) -> Value {

@@ -198,13 +198,13 @@ mod tests {
         }
         async fn list(&self, kind: Kind, namespace: Option<&str>) -> PortResult<Vec<Value>> {
             if self.bound_to.is_some() && namespace != self.bound_to {
-                return Err(PortError::Refused { what: kind.plural().into(), why: "is forbidden".into() });
+                return Err(PortError::refused(kind.plural(), "is forbidden"));
             }
             self.objects.list(kind, namespace).await
         }
         async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
             if !self.allows(at) || self.closed.is_some_and(|closed| *at == Kind::namespace(closed)) {
-                return Err(PortError::Refused { what: at.kind.clone(), why: "is forbidden".into() });
+                return Err(PortError::refused(at.kind.clone(), "is forbidden"));
             }
             let has_token = !patch["metadata"]["annotations"][stamp::FENCING_TOKEN].is_null();
             let late = mode == Mode::DryRun && has_token && self.late.load(Ordering::Relaxed) > 0;

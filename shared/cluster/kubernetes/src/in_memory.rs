@@ -105,7 +105,7 @@ fn check_fence(at: &ObjectRef, namespace: Option<&Value>, old: Option<&Value>, n
 }
 
 fn refused(at: &ObjectRef, why: &str) -> PortError {
-    PortError::Refused { what: label(at), why: why.to_owned() }
+    PortError::refused(label(at), why)
 }
 
 fn label(at: &ObjectRef) -> String {

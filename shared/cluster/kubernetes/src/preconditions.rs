@@ -111,10 +111,7 @@ async fn list_related<O: Objects>(objects: &O, kind: Kind, namespace: &str) -> P
     objects.list(kind, Some(namespace)).await.map_err(|error| match error {
         PortError::Refused { why, .. } => {
             tracing::debug!(%why, namespace, kind = kind.plural(), "cannot list the target's related objects");
-            PortError::Refused {
-                what: format!("listing the {} of namespace {namespace}", kind.plural()),
-                why: format!("the actuator's role differs from deploy/kubernetes/rbac.yaml: it lacks `list {}`", kind.plural()),
-            }
+            PortError::refused(format!("listing the {} of namespace {namespace}", kind.plural()), format!("the actuator's role differs from deploy/kubernetes/rbac.yaml: it lacks `list {}`", kind.plural()))
         }
         other => other,
     })

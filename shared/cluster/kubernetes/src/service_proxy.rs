@@ -39,7 +39,7 @@ impl ServiceAddress {
         let is_path = path.bytes().all(|b| b.is_ascii_alphanumeric() || b"/-_.".contains(&b)) && !path.contains("..");
         if ![namespace, name, port].into_iter().all(is_name) || !is_path || !(path.is_empty() || path.starts_with('/')) {
             let why = format!("it must be written {SCHEME}NAMESPACE/SERVICE:PORT");
-            return Err(PortError::Refused { what: "the address of a Service".to_owned(), why });
+            return Err(PortError::refused("the address of a Service", why));
         }
         Ok(Self { namespace: namespace.to_owned(), name: name.to_owned(), port: port.to_owned(), path: path.to_owned() })
     }
@@ -74,7 +74,7 @@ impl ApiObjects {
         let query: Vec<_> = parameters.iter().map(|(name, value)| format!("{name}={}", percent_encode(value))).collect();
         let path = format!("/api/v1/namespaces/{namespace}/services/{name}:{port}/proxy{prefix}{path}?{}", query.join("&"));
         let request = Request::get(&path).header("accept", "application/json").body(Vec::new());
-        let request = request.map_err(|error| PortError::Refused { what: what.clone(), why: error.to_string() })?;
+        let request = request.map_err(|error| PortError::refused(what.clone(), error.to_string()))?;
         let answer = self.send_with_deadline(request, |client, request| async move {
             let response = client.send(request.map(kube::client::Body::from)).await?;
             let status = response.status().as_u16();

@@ -121,7 +121,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             },
             Ok(Proof::Neither(why)) => Report::CannotTell { why, landed: None, fenced: true },
             // Nothing was read or raised.
-            Err(PortError::Refused { what, why }) => Report::CannotTell { why: format!("{what}: {why}"), landed: None, fenced: false },
+            Err(PortError::Refused { what, why, .. }) => Report::CannotTell { why: format!("{what}: {why}"), landed: None, fenced: false },
             Err(error) => {
                 self.unproven.push(journal);
                 return Err(error);

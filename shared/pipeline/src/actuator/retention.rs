@@ -108,7 +108,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             let id = format!("journal-{}-{epoch}-{}-{page}", self.settings.cluster, self.retained.uploads);
             let command = Command::UploadJournal { actuator_epoch: epoch, acts, last: page == last };
             if let Answer::Refused { violations } = self.ports.coordinator.submit(id.into(), command).await? {
-                return Err(PortError::Refused { what: "journal".into(), why: format!("{violations:?}") });
+                return Err(PortError::refused("journal", format!("{violations:?}")));
             }
         }
         Ok(())

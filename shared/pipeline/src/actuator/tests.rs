@@ -356,7 +356,7 @@ impl RemediationExecutor for World {
             return Err(PortError::Unavailable { what: "the merge".into(), why: "its checks are not green yet".into() });
         }
         if self.refuses.load(Ordering::SeqCst) {
-            return Err(PortError::Refused { what: "Deployment shop/cart".into(), why: "an autoscaler sets its replicas".into() });
+            return Err(PortError::refused("Deployment shop/cart", "an autoscaler sets its replicas"));
         }
         Ok(TargetSnapshot { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::json!("whole") })
     }

@@ -104,7 +104,7 @@ impl PostgresStore {
         };
         match changed.await.map_err(|error: Error| self.port_error(&error))? {
             (current, None) => Ok(current),
-            (_, Some(why)) => Err(PortError::Refused { what: self.what(), why }),
+            (_, Some(why)) => Err(PortError::refused(self.what(), why)),
         }
     }
 

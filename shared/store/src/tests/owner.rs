@@ -24,11 +24,11 @@ struct Ledger {
 
 impl Coordinator for Ledger {
     async fn submit(&self, _: RequestId, _: Command) -> PortResult<Decided> {
-        Err(PortError::Refused { what: "the ledger".into(), why: "the store changes nothing".into() })
+        Err(PortError::refused("the ledger", "the store changes nothing"))
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {
-        Err(PortError::Refused { what: "the ledger".into(), why: "the store does not ask for it".into() })
+        Err(PortError::refused("the ledger", "the store does not ask for it"))
     }
 
     async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {

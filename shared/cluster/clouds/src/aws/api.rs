@@ -100,7 +100,7 @@ impl Api {
         let unsigned = Unsigned { method: "POST", url, headers, body: &body };
         let scope = Scope { region, service, at_s: timing.signed_s };
         let signed = signature(&unsigned, &scope, &keys)
-            .map_err(|why| Failure::Local(PortError::Refused { what: format!("signing for {service}"), why }))?;
+            .map_err(|why| Failure::Local(PortError::refused(format!("signing for {service}"), why)))?;
         let limit = self.timeout.min(timing.until.saturating_duration_since(Instant::now()));
         if limit.is_zero() {
             return Err(Failure::Local(PortError::Timeout { what: format!("{service}: the deadline passed before the request was sent") }));

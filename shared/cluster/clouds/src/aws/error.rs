@@ -81,7 +81,7 @@ impl Failure {
         } else if EXPIRED.contains(&code) {
             PortError::Unavailable { what, why }
         } else {
-            PortError::Refused { what, why }
+            PortError::refused(what, why)
         }
     }
 }

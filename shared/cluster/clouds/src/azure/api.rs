@@ -43,10 +43,7 @@ impl Api {
     /// Reads the state of an operation at the URL from a write's response.
     pub(super) async fn poll_operation(&self, what: &str, url: &str, until: Instant) -> PortResult<Response> {
         if !self.is_ours(url) {
-            return Err(PortError::Refused {
-                what: what.to_owned(),
-                why: "the operation's status URL points to another host".to_owned(),
-            });
+            return Err(PortError::refused(what, "the operation's status URL points to another host"));
         }
         self.send(what, Call::Read, self.http.request(Method::GET, url), until).await
     }

@@ -16,11 +16,11 @@ pub(super) fn port_error(what: &str, call: Call, response: &Response) -> PortErr
         404 | 410 => PortError::NotFound { what },
         412 => PortError::Conflict { what },
         // 409 means that another operation is in progress, or that the resource is locked.
-        409 if code.contains("Lock") => PortError::Refused { what, why },
+        409 if code.contains("Lock") => PortError::refused(what, why),
         409 => PortError::Unavailable { what, why },
         429 => PortError::Full { what, retry_after_ms: response.retry_after_s().unwrap_or(BACK_OFF_S) * 1000 },
         500.. => server_side(&what, call, why),
-        _ => PortError::Refused { what, why },
+        _ => PortError::refused(what, why),
     }
 }
 

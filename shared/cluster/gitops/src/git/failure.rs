@@ -39,9 +39,9 @@ pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
     match failure {
         Failure::NotStarted(why) => PortError::Unavailable { what: "the git program".to_owned(), why },
         Failure::Timeout => PortError::Unavailable { what, why: "git timed out".to_owned() },
-        Failure::OutputTooLarge => PortError::Refused { what, why: "git's output exceeds the size limit".to_owned() },
+        Failure::OutputTooLarge => PortError::refused(what, "git's output exceeds the size limit"),
         Failure::Exited { stderr, .. } if is_no_branch(&stderr) => PortError::NotFound { what },
-        Failure::Exited { stderr, .. } if is_not_allowed(&stderr) => PortError::Refused { what, why: stderr },
+        Failure::Exited { stderr, .. } if is_not_allowed(&stderr) => PortError::refused(what, stderr),
         Failure::Exited { code, stderr } => PortError::Unavailable { what, why: format!("{stderr} (exit code {code})") },
     }
 }

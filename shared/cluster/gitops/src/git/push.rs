@@ -85,7 +85,7 @@ fn outcome(what: &str, reference: &str, code: i32, output: &str, stderr: &str) -
     let line = output.lines().find(ours);
     match line.map(|line| (line.chars().next(), line.splitn(3, '\t').nth(2).unwrap_or_default())) {
         Some((Some('!'), reason)) if MOVED.iter().any(|words| reason.contains(words)) => Err(PortError::Conflict { what: what.to_owned() }),
-        Some((Some('!'), reason)) => Err(PortError::Refused { what: what.to_owned(), why: format!("{reason}; {stderr}") }),
+        Some((Some('!'), reason)) => Err(PortError::refused(what, format!("{reason}; {stderr}"))),
         Some(_) if code == 0 => Ok(()),
         _ => Err(unsent(what, stderr)),
     }
@@ -94,7 +94,7 @@ fn outcome(what: &str, reference: &str, code: i32, output: &str, stderr: &str) -
 fn unsent(what: &str, stderr: &str) -> PortError {
     let lower = stderr.to_lowercase();
     if is_not_allowed(stderr) {
-        PortError::Refused { what: what.to_owned(), why: stderr.to_owned() }
+        PortError::refused(what, stderr)
     } else if NOT_SENT.iter().any(|words| lower.contains(words)) {
         PortError::Unavailable { what: what.to_owned(), why: stderr.to_owned() }
     } else {

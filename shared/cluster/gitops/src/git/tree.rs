@@ -67,7 +67,7 @@ impl Mirror {
     /// # Errors
     /// `Refused` if there are too many files, or if one is too large or not text.
     pub(crate) async fn files(&self, entries: &[Entry]) -> PortResult<Vec<File>> {
-        let refused = |what: &str, why: &str| PortError::Refused { what: what.to_owned(), why: why.to_owned() };
+        let refused = |what: &str, why: &str| PortError::refused(what, why);
         if entries.len() > FILES_MAX {
             return Err(refused(&self.name(), &format!("{} files would have to be read", entries.len())));
         }

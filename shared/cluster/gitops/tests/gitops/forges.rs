@@ -7,7 +7,7 @@ use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::claimed;
-use picket_gitops::{ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, Route, Routed, Routes, is_permission_error};
+use picket_gitops::{ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, Route, Routed, Routes};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::process::Command;
@@ -260,7 +260,7 @@ async fn abandon_closes_request() {
         let mut settings = forge.settings();
         settings.entries[0].route = Route::Git;
         let (direct, routes) = (forge.repository.executor_with(&settings, "direct"), Routes::of(&settings, &"east".into()));
-        let routed = Routed::new(direct, forge.executor(), routes, is_permission_error);
+        let routed = Routed::new(direct, forge.executor(), routes);
         for _ in 0..2 {
             routed.abandon(&scale(5)).await.unwrap();
         }

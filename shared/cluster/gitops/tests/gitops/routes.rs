@@ -10,7 +10,7 @@ use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use picket_executor_conformance::claimed;
-use picket_gitops::{GitOpsExecutor, Route, Routed, Routes, is_permission_error};
+use picket_gitops::{GitOpsExecutor, Route, Routed, Routes};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 
@@ -67,11 +67,11 @@ fn routed(repository: &Repository, route: Route, cluster: Cluster) -> Routed<Clu
     let mut settings = repository.settings();
     settings.entries[0].route = route;
     let routes = Routes::of(&settings, &"east".into());
-    Routed::new(cluster, repository.executor_with(&settings, "state"), routes, is_permission_error)
+    Routed::new(cluster, repository.executor_with(&settings, "state"), routes)
 }
 
 fn forbidden() -> PortError {
-    PortError::Refused { what: "Deployment shop/cart".into(), why: "the actuator's credentials do not allow `patch`".into() }
+    PortError::missing_permission("Deployment shop/cart", "the actuator's credentials do not allow `patch`")
 }
 
 fn calls(routed: &Routed<Cluster, GitOpsExecutor>) -> Vec<&'static str> {
@@ -118,7 +118,7 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
 #[tokio::test]
 async fn other_errors_do_not_fall_back() {
     let repository = Repository::new();
-    let refusal = PortError::Refused { what: "x".into(), why: "it has 7 replicas, not 3 as when this was proposed".into() };
+    let refusal = PortError::refused("x", "it has 7 replicas, not 3 as when this was proposed");
     for error in [refusal, PortError::Unavailable { what: "x".into(), why: "away".into() }] {
         let routed = routed(&repository, Route::Fallback, Cluster::new(Err(error.clone())));
         assert_eq!(routed.prepare(&scale(5)).await, Err(error));
