@@ -1,16 +1,11 @@
-//! Replays recorded public telemetry through the real gateway and bus. The tests are skipped
-//! if the data are missing.
+//! Replays recorded public telemetry through the real gateway and bus.
 
 use crate::run::{lock_mesh, picket};
 use serde_json::{Value, json};
 use std::path::Path;
 
 fn replay(set: &str) {
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/data").join(set);
-    if !data.exists() {
-        println!("skipped: {} is not there", data.display());
-        return;
-    }
+    let data = Path::new(&std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set")).join(set);
     let _mesh_guard = lock_mesh();
     let out = picket().arg("replay").arg(&data).args(["--speed", "200000", "--seconds", "15", "--json"]).output().unwrap();
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
@@ -44,11 +39,13 @@ fn replays_otlp_file_and_reports_damaged_line() {
 }
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn nab_plays() {
     replay("nab/nab-dev.tar.xz");
 }
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn petshop_plays() {
     replay("petshop/dataset.tar.xz");
 }

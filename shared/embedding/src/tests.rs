@@ -5,29 +5,15 @@ use picket_evaluation::retrieval::{documents, evaluate, strip_alert_name, questi
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Loads the real model. Returns `None` and prints why the test is skipped if there is none; a
-/// damaged model fails the test.
-fn located() -> Option<MiniLm> {
-    match model::locate() {
-        Ok(dir) => Some(MiniLm::load(&dir).expect("a checked model loads")),
-        Err(PortError::NotFound { what }) => {
-            eprintln!("SKIPPED: there is no {what}");
-            None
-        }
-        Err(error) => panic!("{error}"),
-    }
-}
 
 #[test]
 fn it_conforms() {
-    if let Some(embedder) = located() {
-        picket_diagnosis::conformance::embedder(&embedder);
-    }
+    picket_diagnosis::conformance::embedder(&MiniLm::locate_and_load().unwrap());
 }
 
 #[test]
 fn similar_meaning_outranks_shared_words() {
-    let Some(embedder) = located() else { return };
+    let embedder = MiniLm::locate_and_load().unwrap();
     let texts = [
         "the process ran out of RAM and was terminated",
         "OOMKilled: memory limit exceeded",
@@ -41,7 +27,7 @@ fn similar_meaning_outranks_shared_words() {
 
 #[test]
 fn runbooks_are_found_by_their_meaning() {
-    let Some(embedder) = located() else { return };
+    let embedder = MiniLm::locate_and_load().unwrap();
     let retriever = Retriever::new(shipped(), Some(Arc::new(embedder))).unwrap();
     let asked = [
         ("RAM ceiling reached, process terminated by the kernel again and again", "memory-limit-too-low"),
@@ -55,18 +41,11 @@ fn runbooks_are_found_by_their_meaning() {
     }
 }
 
-/// Uses the public runbooks if they are there (in `PICKET_DATA`, or in `shared/data` beside the
-/// repository). The queries are alerts without their names, and the documents lack their names too.
-/// The figures are in docs/evaluation.md.
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn alerts_without_names_find_their_runbooks() {
-    let beside = || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
-    let set = std::env::var_os("PICKET_DATA").map_or_else(beside, PathBuf::from).join("runbooks");
-    if !set.exists() {
-        eprintln!("SKIPPED: there is no {} (set PICKET_DATA)", set.display());
-        return;
-    }
-    let Some(embedder) = located() else { return };
+    let set = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set")).join("runbooks");
+    let embedder = MiniLm::locate_and_load().unwrap();
     let corpus = documents(&set.join("documents.jsonl.xz")).unwrap().iter().map(strip_alert_name).collect();
     let asked = questions(&set.join("queries-dev.jsonl"), true).unwrap();
     let retriever = Retriever::new(corpus, Some(Arc::new(embedder))).unwrap();

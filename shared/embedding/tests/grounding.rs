@@ -10,29 +10,16 @@ use picket_evaluation::grounding::{alerts, reuse, shortening};
 use picket_evaluation::retrieval::{documents, questions};
 use std::path::PathBuf;
 
-/// Returns the folders of the model and of the runbooks, or `None` if one is missing, after
-/// printing which. A damaged model fails the test.
-fn folders() -> Option<(PathBuf, PathBuf)> {
-    let model = match model::locate() {
-        Ok(dir) => dir,
-        Err(PortError::NotFound { what }) => {
-            println!("skipped: there is no {what}");
-            return None;
-        }
-        Err(error) => panic!("{error}"),
-    };
-    let beside = || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
-    let data = std::env::var_os("PICKET_DATA").map_or_else(beside, PathBuf::from).join("runbooks");
-    if data.join("queries-dev.jsonl").is_file() {
-        return Some((model, data));
-    }
-    println!("skipped: no data in {} (PICKET_DATA names another folder)", data.display());
-    None
+/// Returns the folders of the model and of the runbooks.
+fn folders() -> (PathBuf, PathBuf) {
+    let data = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set"));
+    (model::locate().unwrap(), data.join("runbooks"))
 }
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn the_cache_never_answers_for_another_alert_where_plain_similarity_would() {
-    let Some((model, data)) = folders() else { return };
+    let (model, data) = folders();
     let embedder = MiniLm::load(&model).unwrap();
     for named in [true, false] {
         let report = reuse(&alerts(&data.join("queries-dev.jsonl"), named).unwrap(), &embedder, CacheSettings::default()).unwrap();
@@ -44,8 +31,9 @@ fn the_cache_never_answers_for_another_alert_where_plain_similarity_would() {
 }
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
-    let Some((model, data)) = folders() else { return };
+    let (model, data) = folders();
     let counter = TokenCounter::load(&model).unwrap();
     let retriever = Retriever::new(documents(&data.join("documents.jsonl.xz")).unwrap(), None).unwrap();
     for named in [true, false] {

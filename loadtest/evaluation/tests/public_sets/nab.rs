@@ -1,25 +1,15 @@
 //! Runs the benchmark on its own data if they are there (`PICKET_DATA` names the folder; the
 //! default is `shared/data` beside the workspace).
 
+use crate::data;
 use flate2::read::GzDecoder;
 use picket_detection::StreamProfile;
 use picket_evaluation::nab::{Corpus, CostProfile, NabReport, ScoredCorpus, detect, evaluate, report};
-use picket_evaluation::{Dataset, DatasetError};
+use picket_evaluation::Dataset;
 use std::io::Read as _;
-use std::path::PathBuf;
 
-/// Opens the data set, or returns `None` after printing that the test is skipped.
-fn set() -> Option<Dataset> {
-    let beside = || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
-    let path = std::env::var_os("PICKET_DATA").map_or_else(beside, PathBuf::from).join("nab");
-    match Dataset::open(&path) {
-        Ok(set) => Some(set),
-        Err(DatasetError::Io { .. }) => {
-            println!("skipped: no data in {} (PICKET_DATA names another folder)", path.display());
-            None
-        }
-        Err(error) => panic!("{error}"),
-    }
+fn set() -> Dataset {
+    Dataset::open(&data("nab")).unwrap()
 }
 
 /// Reads the published scores of a detector by series and row; rows that are not listed scored 0.
@@ -46,8 +36,9 @@ const EXPECTED: [(&str, [f64; 3]); 3] = [
 ];
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reproduces_published_scores() {
-    let Some(set) = set() else { return };
+    let set = set();
     let corpus = Corpus::read(&set).unwrap();
     for (detector, expected) in EXPECTED {
         let scored = ScoredCorpus::new(&corpus, &published(&set, &corpus, detector));
@@ -59,8 +50,9 @@ fn reproduces_published_scores() {
 }
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detector_beats_published_baseline() {
-    let Some(set) = set() else { return };
+    let set = set();
     let report = evaluate(&set, |_, _| ()).unwrap();
     println!("{}", serde_json::to_string_pretty(&report).unwrap());
     let (_, [standard, low_fp, low_fn]) = EXPECTED[0];
@@ -75,8 +67,9 @@ fn scored(corpus: &Corpus) -> NabReport {
 
 /// The scores must not depend on the unit, the zero point or the start time of a series.
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn score_is_independent_of_unit_and_time() {
-    let Some(set) = set() else { return };
+    let set = set();
     let plain = Corpus::read(&set).unwrap();
     let moved = |factor: f64, offset: f64, ms: i64| {
         let mut corpus = plain.clone();

@@ -1,17 +1,13 @@
 //! Runs the diagnosis on the public data set if it is there, prints the results and checks that no
 //! action is on a wrong service.
 
+use crate::data;
 use picket_evaluation::{Dataset, itbench};
-use std::path::PathBuf;
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn itbench_has_no_wrong_actions() {
-    let beside = || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
-    let path = std::env::var_os("PICKET_DATA").map_or_else(beside, PathBuf::from).join("itbench");
-    if !path.exists() {
-        eprintln!("skipped: no {} (set PICKET_DATA)", path.display());
-        return;
-    }
+    let path = data("itbench");
     let report = itbench::evaluate(&Dataset::open(&path).unwrap(), |_, _| ()).unwrap();
     for one in &report.judged {
         eprintln!(

@@ -1,28 +1,19 @@
 //! Tests compression and the semantic cache on public runbooks and alerts, if they are there
 //! (`PICKET_DATA` names the folder; the default is `shared/data` beside the workspace).
 
+use crate::data;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::cache::CacheSettings;
 use picket_diagnosis::compress::rough_tokens;
 use picket_diagnosis::embed_hash::HashEmbedder;
 use picket_evaluation::grounding::{alerts, reuse, shortening};
 use picket_evaluation::retrieval::{documents, questions};
-use std::path::PathBuf;
 
-/// Returns the folder, or `None` after printing that the test is skipped.
-fn folder() -> Option<PathBuf> {
-    let beside = || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
-    let path = std::env::var_os("PICKET_DATA").map_or_else(beside, PathBuf::from).join("runbooks");
-    if path.join("queries-dev.jsonl").is_file() {
-        return Some(path);
-    }
-    println!("skipped: no data in {} (PICKET_DATA names another folder)", path.display());
-    None
-}
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn cache_hits_only_for_same_alert() {
-    let Some(folder) = folder() else { return };
+    let folder = data("runbooks");
     for named in [true, false] {
         let report = reuse(&alerts(&folder.join("queries-dev.jsonl"), named).unwrap(), &HashEmbedder, CacheSettings::default()).unwrap();
         println!("named {named}: {}", serde_json::to_string(&report).unwrap());
@@ -33,8 +24,9 @@ fn cache_hits_only_for_same_alert() {
 }
 
 #[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn compression_preserves_best_passage() {
-    let Some(folder) = folder() else { return };
+    let folder = data("runbooks");
     let retriever = Retriever::new(documents(&folder.join("documents.jsonl.xz")).unwrap(), None).unwrap();
     for named in [true, false] {
         let questions = questions(&folder.join("queries-dev.jsonl"), !named).unwrap();
