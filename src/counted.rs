@@ -27,16 +27,23 @@ impl<C: Coordinator> Coordinator for Counted<C> {
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {
+        count_read("status");
         self.0.status().await
     }
 
     async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
+        count_read("entries");
         self.0.entries(settled_max).await
     }
 
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
+        count_read("watch");
         self.0.watch(revision, wait_ms).await
     }
+}
+
+fn count_read(call: &'static str) {
+    metrics::counter!("picket_reads_total", "call" => call).increment(1);
 }
 
 /// Returns the labels for a command: its name, and a detail that is useful to operators. Only

@@ -38,11 +38,11 @@ enum Command {
         #[arg(long)]
         cluster: String,
     },
-    /// Run an agent, which detects and diagnoses incidents and proposes actions.
+    /// Run the agents, which detect and diagnose incidents and propose actions.
     Agent {
-        /// Kind of agent to run.
+        /// Run only this agent. By default, all three run and share one detector.
         #[arg(long, value_parser = ["sre", "finops", "secops"])]
-        kind: String,
+        kind: Option<String>,
         /// Read replayed telemetry instead of live telemetry, and only observe.
         #[arg(long)]
         replay: bool,
@@ -180,8 +180,9 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Gateway(options) => roles::gateway::run(&wiring()?, &options).await?,
         Command::Observer { cluster } => roles::observer::run(&wiring()?, &cluster).await?,
         Command::Agent { kind, replay } => {
-            let kind = AgentKind::ALL.into_iter().find(|k| k.as_str() == kind).context("no such agent")?;
-            roles::agent::run(&wiring()?, kind, replay).await?;
+            let is_selected = |agent: &AgentKind| kind.as_ref().is_none_or(|kind| kind == agent.as_str());
+            let kinds: Vec<_> = AgentKind::ALL.into_iter().filter(is_selected).collect();
+            roles::agent::run(&wiring()?, &kinds, replay).await?;
         }
         Command::Coordinator { id, join, compressed_day_s } => roles::coordinator::run(&wiring()?, id, join, compressed_day_s).await?,
         Command::Actuator { cluster } => roles::actuator::run(&wiring()?, &cluster).await?,

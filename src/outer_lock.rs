@@ -8,7 +8,7 @@ use picket_adapters::redis::{RedisLock, WEAK_GUARANTEE_WARNING};
 use picket_core::config::{Config, LockProvider};
 use picket_core::ports::{OuterGrant, OuterLock, PortResult};
 use picket_core::scope::Scope;
-use picket_pipeline::actuator::OuterLocking;
+use picket_cluster_control::actuator::OuterLocking;
 use std::time::Duration;
 
 /// The outer lock of one of the supported servers.

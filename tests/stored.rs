@@ -8,7 +8,7 @@ use picket_core::graph::GraphSnapshot;
 use picket_core::incident_record::{Freshness, IncidentRecord};
 use picket_core::ports::JournalEntry;
 use picket_core::post_mortem::PostMortem;
-use picket_pipeline::topics::PublishedFacts;
+use picket_core::topics::PublishedFacts;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::Path;

@@ -13,8 +13,8 @@ use picket_core::ledger::EntryState;
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_diagnosis::{EvidenceEngine, Settings as EngineSettings};
-use picket_pipeline::agent::{Agent, AgentPorts, AgentSettings};
-use picket_pipeline::early_policy::EarlyPolicy;
+use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
+use picket_agent_runtime::EarlyPolicy;
 use picket_state_machine::{InMemoryCoordinator, Settings};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         policy: EarlyPolicy::default(),
         notifier: Pager::new(""),
     };
-    let mut agent = Agent::new(profile(AgentKind::Sre), agent_settings(step_ms(&recordings, speed)), ports, 0);
+    let mut agent = AgentGroup::new([(profile(AgentKind::Sre), ports)], agent_settings(step_ms(&recordings, speed)), 0);
 
     let bar = if options.json {
         indicatif::ProgressBar::hidden()
@@ -120,13 +120,13 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
                 () = tokio::time::sleep(PAUSE) => {}
             }
             agent.step(clock.now()).await?;
-            incidents.extend(agent.cases().iter().map(|(id, case)| (id.clone(), case.diagnosis.clone())));
+            incidents.extend(agent.cases().map(|(id, case)| (id.clone(), case.diagnosis.clone())));
         }
     }
     found.points = bar.position();
     // The last measurements may still be on their way through the bus.
     agent.step(clock.now()).await?;
-    incidents.extend(agent.cases().iter().map(|(id, case)| (id.clone(), case.diagnosis.clone())));
+    incidents.extend(agent.cases().map(|(id, case)| (id.clone(), case.diagnosis.clone())));
     bar.finish_and_clear();
     gateway.shutdown().await;
     drop(bus_server);

@@ -16,7 +16,7 @@ use picket_core::parts::Part;
 use picket_core::ports::{AuditLog, Coordinator, Journal, RemediationExecutor};
 use picket_core::time::Timestamp;
 use picket_gitops::DeliveryWatch;
-use picket_pipeline::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use std::sync::Arc;
 use std::time::Duration;
 

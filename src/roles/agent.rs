@@ -1,6 +1,7 @@
 //! `picket agent --kind sre|finops|secops`: diagnoses incidents and proposes actions. It has no
 //! write access to any cluster.
 
+use picket_adapters::model::HttpModel;
 use super::pager::Pager;
 use crate::counted::Counted;
 use crate::parts;
@@ -14,11 +15,11 @@ use picket_core::parts::Part;
 use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError, WorkReporter};
-use picket_diagnosis::model::AdvisedEngine;
+use picket_diagnosis::model::{AdvisedEngine, Panel};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
 use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
-use picket_pipeline::agent::{Agent, AgentPorts, AgentProfile, AgentSettings};
-use picket_pipeline::early_policy::EarlyPolicy;
+use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
+use picket_agent_runtime::EarlyPolicy;
 use picket_rules::EarlyRules;
 use std::path::Path;
 use std::sync::Arc;
@@ -141,53 +142,64 @@ async fn refresh_rules(early: EarlyRules<EarlyPolicy>, coordinator: CoordinatorC
     }
 }
 
-/// Runs an agent until it should exit.
+/// Runs these agents on one detector until the process should exit.
 ///
 /// # Errors
-/// Returns an error if it cannot start.
-pub async fn run(wiring: &Wiring, kind: AgentKind, replay: bool) -> anyhow::Result<()> {
+/// Returns an error if they cannot start.
+pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::Result<()> {
+    // An error in the settings of the models should appear before the slow steps.
+    let panels = kinds.iter().map(|_| model_panel(wiring)).collect::<anyhow::Result<Vec<_>>>()?;
+    let cross_encoder = wiring.config.diagnostics.rag.cross_encoder.clone();
+    let retriever = tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
+    let bus = wiring.bus().await?;
+    let team_runbooks = StoredLibrary::new(bus.clone(), team_library::DIAGNOSIS_TIMEOUT);
+    let retriever = Arc::new(retriever.with_team(Arc::new(team_runbooks)));
+    let (mut members, mut rule_updates) = (Vec::new(), Vec::new());
+    for (&kind, panel) in kinds.iter().zip(panels) {
+        let evidence = EvidenceEngine::new(retriever.clone(), engine_settings(wiring));
+        let policy = EarlyRules::new(EarlyPolicy { rules: wiring.config.limit_rules() });
+        let coordinator = wiring.coordinator(&Principal::Agent(kind))?;
+        rule_updates.push(refresh_rules(policy.clone(), coordinator.clone(), kind));
+        let ports = AgentPorts {
+            bus: bus.clone(),
+            coordinator: Counted(coordinator),
+            engine: Counted(AdvisedEngine::new(evidence, panel)),
+            policy,
+            notifier: Counted(Pager::new(&wiring.config.mesh.page_url)),
+        };
+        members.push((profile(kind), ports));
+        tracing::info!(%kind, replay, "agent is up");
+    }
+    // An agent that reads recorded telemetry does not replace the one that watches the clusters, so
+    // it sends no reports.
+    let live_kinds = if replay { &[] } else { kinds };
+    let reporters: Vec<_> = live_kinds.iter().map(|&kind| parts::reporter(wiring, Part::Agent { kind }, Some(bus.clone()))).collect();
+    // Each process uses a new name, so that it reads the stream from the oldest message and learns
+    // the baselines again.
     let nonce = rand::random::<u16>();
+    let mut agents = AgentGroup::new(members, settings(wiring, &format!("{nonce:04x}"), replay), u64::from(nonce));
+    // All agents read the same telemetry, so only one counts unattributed signals.
+    let mut unattributed = live_kinds.contains(&AgentKind::Sre).then(|| Publisher::new(wiring.cluster_names()));
+    let step = async || {
+        agents.step(wiring.clock.now()).await?;
+        match &mut unattributed {
+            Some(publisher) => publisher.publish(&bus, agents.unattributed(), wiring.clock.now()).await,
+            None => Ok(()),
+        }
+    };
+    tokio::select! {
+        () = super::drive(STEP_MS, &reporters, step) => {}
+        _ = futures::future::join_all(rule_updates) => {}
+    }
+    Ok(())
+}
+
+fn model_panel(wiring: &Wiring) -> anyhow::Result<Panel<HttpModel>> {
     // Calls to models take real time, so convert the interval.
     let interval_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
     let mut panel = crate::models::panel(&wiring.config, interval_ms, |name| std::env::var(name).ok())?;
     if !panel.models.is_empty() {
         panel.compressor = crate::models::compressor(&wiring.config)?;
     }
-    let cross_encoder = wiring.config.diagnostics.rag.cross_encoder.clone();
-    let retriever = tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
-    let bus = wiring.bus().await?;
-    let retriever = retriever.with_team(Arc::new(StoredLibrary::new(bus.clone(), team_library::DIAGNOSIS_TIMEOUT)));
-    let evidence = EvidenceEngine::new(Arc::new(retriever), engine_settings(wiring));
-    let policy = EarlyRules::new(EarlyPolicy { rules: wiring.config.limit_rules() });
-    let coordinator = wiring.coordinator(&Principal::Agent(kind))?;
-    let keeping = refresh_rules(policy.clone(), coordinator.clone(), kind);
-    // An agent that reads recorded telemetry does not replace the one that watches the clusters, so
-    // it sends no reports.
-    let reporter: Box<dyn WorkReporter> =
-        if replay { Box::new(()) } else { Box::new(parts::reporter(wiring, Part::Agent { kind }, Some(bus.clone()))) };
-    let ports = AgentPorts {
-        bus: bus.clone(),
-        coordinator: Counted(coordinator),
-        engine: Counted(AdvisedEngine::new(evidence, panel)),
-        policy,
-        notifier: Counted(Pager::new(&wiring.config.mesh.page_url)),
-    };
-    // Each process uses a new name, so that it reads the stream from the oldest message and learns
-    // the baselines again.
-    let mut agent = Agent::new(profile(kind), settings(wiring, &format!("{nonce:04x}"), replay), ports, u64::from(nonce));
-    tracing::info!(%kind, replay, "agent is up");
-    // All agents read the same telemetry, so only one counts unattributed signals.
-    let mut unattributed = (kind == AgentKind::Sre && !replay).then(|| Publisher::new(wiring.cluster_names()));
-    let step = async || {
-        agent.step(wiring.clock.now()).await?;
-        match &mut unattributed {
-            Some(publisher) => publisher.publish(&bus, agent.unattributed(), wiring.clock.now()).await,
-            None => Ok(()),
-        }
-    };
-    tokio::select! {
-        () = super::drive(STEP_MS, &*reporter, step) => {}
-        () = keeping => {}
-    }
-    Ok(())
+    Ok(panel)
 }

@@ -11,7 +11,7 @@ use picket_adapters::prometheus;
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_detection::exporters::sampled_by_query;
-use picket_pipeline::observer::{Observer, ObserverSettings};
+use picket_cluster_control::observer::{Observer, ObserverSettings};
 
 /// Real time between two steps.
 const STEP_MS: u64 = 250;

@@ -40,8 +40,6 @@ pub struct Mesh {
     pub remote_write_file: PathBuf,
     /// Tells the user where metrics come from. Empty if there is nothing to report.
     pub metrics: String,
-    /// Indexes the runbooks once before the agents start. Otherwise each agent would index them.
-    runbooks: Option<JoinHandle<()>>,
     /// Held while the components run, because two meshes must not share a folder.
     _lock: File,
 }
@@ -160,7 +158,7 @@ fn lock(folder: &Path) -> anyhow::Result<File> {
 }
 
 impl Mesh {
-    /// Starts all components except the agents, which start once the runbooks are indexed.
+    /// Starts all components.
     ///
     /// # Errors
     /// Returns an error if nats-server is not installed or a component does not start.
@@ -194,11 +192,8 @@ impl Mesh {
         supervisor.start("observer", &["observer", "--cluster", &name])?;
         supervisor.start("dashboard", &["dashboard", "--person", PERSON])?;
         supervisor.start("gateway", &["gateway"])?;
+        supervisor.start("agents", &["agent"])?;
         make_current(&folder)?;
-        let runbooks = tokio::task::spawn_blocking(|| {
-            // Ignore a missing model. The agents report it and search by keywords.
-            _ = crate::roles::agent::retriever();
-        });
         let (collector_file, sdk_file) = (folder.join("collector.yaml"), folder.join("sdk.env"));
         let ingest_token = picket_token_file::read_text(folder.join(INGEST_TOKEN))?;
         let (gateway, ingest_token) = (&wiring.config.mesh.otlp_http_listen, ingest_token.trim());
@@ -214,21 +209,15 @@ impl Mesh {
             sdk_file,
             remote_write_file,
             metrics: prometheus.message,
-            runbooks: Some(runbooks),
             _lock: lock,
         })
     }
 
-    /// Restarts components that have exited, and starts the agents once the runbooks are indexed.
+    /// Restarts components that have exited.
     ///
     /// # Errors
     /// Returns an error if a component exits repeatedly.
     pub fn supervise(&mut self) -> anyhow::Result<()> {
-        if self.runbooks.take_if(|runbooks| runbooks.is_finished()).is_some() {
-            for kind in AgentKind::ALL {
-                self.supervisor.start(&format!("agent-{kind}"), &["agent", "--kind", kind.as_str()])?;
-            }
-        }
         self.supervisor.restart_exited()
     }
 

@@ -97,7 +97,7 @@ async fn alert_incident_survives_restarts() {
 
     alertmanager.restart();
     run.until("the alert is taken again", TIMEOUT, async || alertmanager.send_alert(&starts, &ends).await).await;
-    for part in ["gateway", "agent-sre"] {
+    for part in ["gateway", "agents"] {
         kill(Pid::from_raw(run.process(part).unwrap()), Signal::SIGKILL).unwrap();
     }
     // A new agent assigns new incident ids.

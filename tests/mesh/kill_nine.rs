@@ -70,7 +70,7 @@ async fn survived(seed: u64, victim: &impl AsyncFn(&DemoRun) -> String) -> Optio
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_agent_crash() {
-    survive(21, async |_| "agent-sre".to_owned()).await;
+    survive(21, async |_| "agents".to_owned()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -212,7 +212,7 @@ async fn detects_faults_through_discovered_prometheus() {
             after_s.entry(service).or_insert_with(|| now().since_ms(onset) / 1_000);
         }
         let has_ended = up.try_wait().unwrap().is_some();
-        let logs = || ["observer", "agent-sre"].map(|part| output_text(&format!("state/picket/up/lab/logs/{part}"))).join("\n");
+        let logs = || ["observer", "agents"].map(|part| output_text(&format!("state/picket/up/lab/logs/{part}.log"))).join("\n");
         assert!(begun.elapsed() < DETECTION_TIMEOUT && !has_ended, "told: {after_s:?}\n{}\n{}\n{}", output_text("out"), output_text("err"), logs());
     }
     println!("seconds from the onset of a fault to its incident: {after_s:?}");

@@ -54,7 +54,7 @@ impl DemoRun {
     }
 
     /// Same as [`Self::start`], with additional environment variables for every process.
-    pub fn start_with(scenario: &str, seed: u64, variables: &[(&str, &Path)]) -> Self {
+    pub fn start_with(scenario: &str, seed: u64, variables: &[(&str, &std::ffi::OsStr)]) -> Self {
         // `picket demo` starts this program.
         program("picket-lab");
         let guard = lock_mesh();

@@ -42,7 +42,7 @@ const ROLES: [&str; 9] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_hung_components_until_they_resume() {
-    let run = DemoRun::start("quiet", 41);
+    let run = DemoRun::start_with("quiet", 41, &[("PICKET_DEMO_SEPARATE_AGENTS", "true".as_ref())]);
     run.operator().await;
     let is_whole = |page: &Value| page["safety"]["outage"] == "";
     run.until("the page knows everything", Duration::from_secs(120), async || page(&run).await.filter(is_whole)).await;

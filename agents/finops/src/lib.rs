@@ -5,9 +5,9 @@ mod price;
 mod waste;
 
 use picket_core::ids::AgentKind;
-use picket_pipeline::agent::AgentProfile;
+use picket_agent_runtime::AgentProfile;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
-    AgentProfile { kind: AgentKind::FinOps, findings: waste::findings, monthly_saving_usd: price::monthly_saving_usd, patient: true }
+    AgentProfile { kind: AgentKind::FinOps, findings: Some(waste::findings), monthly_saving_usd: price::monthly_saving_usd, patient: true }
 }

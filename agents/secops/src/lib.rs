@@ -1,23 +1,12 @@
 //! The SecOps agent, which handles security problems. It uses the security findings and certificate
 //! warnings of the common detection and adds none.
 
-use picket_core::action::Action;
-use picket_core::anomaly::Anomaly;
-use picket_core::ids::{AgentKind, ServiceId};
-use picket_core::ports::Readings;
-use picket_core::time::Timestamp;
-use picket_detection::Detector;
-use picket_pipeline::agent::AgentProfile;
+use picket_core::ids::AgentKind;
+use picket_agent_runtime::AgentProfile;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
-    AgentProfile { kind: AgentKind::SecOps, findings: no_findings, monthly_saving_usd: no_saving, patient: false }
+    AgentProfile { kind: AgentKind::SecOps, findings: None, monthly_saving_usd: |_, _| None, patient: false }
 }
 
-fn no_findings(_: &mut Detector, _: &ServiceId, _: &Readings, _: Timestamp) -> Vec<Anomaly> {
-    Vec::new()
-}
 
-fn no_saving(_: &Action, _: &Readings) -> Option<f64> {
-    None
-}

@@ -92,6 +92,6 @@ fn page<C: Host>(node: &Node<C>, principal: &Principal, revision: u64) -> WatchP
         let changes: Vec<_> =
             changes.into_iter().map(|(revision, entry)| LedgerChange { revision, permit: permit_of(&entry), entry }).collect();
         let next = if compacted { state.revision() } else { changes.last().map_or(revision, |c| c.revision) };
-        WatchPage { changes, revision: next, compacted }
+        WatchPage { changes, revision: next, compacted, now: Some(state.now()) }
     })
 }

@@ -135,5 +135,5 @@ pub fn watch_page(state: &State, revision: u64, max: usize, key: &SigningKey) ->
         let permit = if entry.state == EntryState::Permitted { permit_for(state, &entry.id, key) } else { None };
         LedgerChange { revision, entry, permit }
     });
-    WatchPage { changes: changes.collect(), revision: reached, compacted }
+    WatchPage { changes: changes.collect(), revision: reached, compacted, now: Some(state.now()) }
 }

@@ -16,7 +16,7 @@ use picket_core::ports::{AuditLog, TargetSnapshot, Coordinator, Journal, Journal
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
-use picket_pipeline::actuator::ActuatorPorts;
+use picket_cluster_control::actuator::ActuatorPorts;
 use std::path::PathBuf;
 
 /// Environment variable with the folder of these files. If it is set, the demo uses the actuators of this module.

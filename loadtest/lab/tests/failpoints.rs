@@ -43,7 +43,7 @@ async fn actions_apply_at_most_once_across_crashes() {
         left.entry(CLUSTERS[n % 2]).or_default().push(step);
     }
     arm_next(folder.path(), &mut left);
-    let run = DemoRun::start_with("demo", 31, &[(VARIABLE, folder.path())]);
+    let run = DemoRun::start_with("demo", 31, &[(VARIABLE, folder.path().as_os_str())]);
     let operator = run.operator().await;
     run.until("the actuators have died at every step", Duration::from_secs(280), async || arm_next(folder.path(), &mut left).then_some(()))
         .await;

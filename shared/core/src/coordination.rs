@@ -385,6 +385,9 @@ pub struct WatchPage {
     pub revision: u64,
     /// True if the requested changes are no longer kept. Read the whole ledger, then continue from `revision`.
     pub compacted: bool,
+    /// The coordinator's time. Nodes of earlier releases do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub now: Option<Timestamp>,
 }
 
 /// The public view of a lease.

@@ -51,5 +51,7 @@ pub mod scope;
 pub mod severity;
 pub mod signal;
 pub mod time;
+pub mod pages;
+pub mod topics;
 pub mod token_vectors;
 pub mod workload_names;

@@ -368,6 +368,15 @@ pub trait Coordinator: Send + Sync {
     fn entries(&self, settled_max: usize) -> impl Future<Output = PortResult<Vec<LedgerEntry>>> + Send;
     /// Returns the changes after `revision`. Waits up to `wait_ms` for the first.
     fn watch(&self, revision: u64, wait_ms: u64) -> impl Future<Output = PortResult<WatchPage>> + Send;
+    /// Returns the coordinator's time. Pass the newest known `revision` to keep the response small.
+    fn now(&self, revision: u64) -> impl Future<Output = PortResult<Timestamp>> + Send {
+        async move {
+            match self.watch(revision, 0).await?.now {
+                Some(now) => Ok(now),
+                None => Ok(self.status().await?.now),
+            }
+        }
+    }
 }
 
 /// A searchable collection of runbooks and post-mortems.
@@ -428,6 +437,13 @@ pub trait AuditLog: Send + Sync {
 pub trait WorkReporter: Send + Sync {
     /// Records the result of one step. MUST do so immediately, without blocking.
     fn record_step(&self, outcome: Result<(), &PortError>);
+}
+
+/// Reports one step for several parts that share a process.
+impl<R: WorkReporter> WorkReporter for Vec<R> {
+    fn record_step(&self, outcome: Result<(), &PortError>) {
+        self.iter().for_each(|reporter| reporter.record_step(outcome));
+    }
 }
 
 /// Discards all results.

@@ -32,6 +32,8 @@ mod detector;
 mod directory;
 mod distribution;
 pub mod exporters;
+pub mod edges;
+pub mod intake;
 mod forecast;
 mod idleness;
 mod isolation_forest;

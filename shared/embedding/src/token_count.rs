@@ -51,10 +51,7 @@ mod tests {
 
     #[test]
     fn long_texts_are_counted_to_their_end() {
-        let Ok(dir) = model::locate() else {
-            eprintln!("SKIPPED: there is no embedding model");
-            return;
-        };
+        let dir = model::locate().unwrap();
         let counter = TokenCounter::load(&dir).unwrap();
         assert_eq!((counter.count(""), counter.count("memory")), (0, 1));
         assert!(counter.count("kubectl") > 1, "a word that the vocabulary lacks is several tokens");

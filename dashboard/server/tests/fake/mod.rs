@@ -196,7 +196,7 @@ impl Coordinator for FakeCoordinator {
     }
 
     async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
-        Ok(WatchPage { changes: vec![], revision, compacted: false })
+        Ok(WatchPage { now: None, changes: vec![], revision, compacted: false })
     }
 }
 

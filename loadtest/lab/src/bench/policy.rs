@@ -16,7 +16,7 @@ use picket_core::ports::{Coordinator as _, SafetyPolicyEngine as _};
 use picket_core::proposal::Proposal;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_pipeline::early_policy::EarlyPolicy;
+use picket_agent_runtime::EarlyPolicy;
 use picket_state_machine::Settings;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -57,6 +57,9 @@ pub struct DemoOptions {
     /// Folder for the run's files. Defaults to a new folder in the user's cache.
     #[arg(long)]
     pub dir: Option<PathBuf>,
+    /// Run each agent in a process of its own.
+    #[arg(long, env = "PICKET_DEMO_SEPARATE_AGENTS")]
+    pub separate_agents: bool,
 }
 
 /// Length of the scenario in real seconds, if the run has no fixed end.
@@ -153,8 +156,12 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
         let actuator = if std::env::var_os(failpoint::VARIABLE).is_some() { &lab } else { &product };
         supervisor.start_program(actuator.clone(), &format!("actuator-{name}"), &["actuator", "--cluster", name])?;
     }
-    for kind in AgentKind::ALL {
-        supervisor.start(&format!("agent-{kind}"), &["agent", "--kind", kind.as_str()])?;
+    if options.separate_agents {
+        for kind in AgentKind::ALL {
+            supervisor.start(&format!("agent-{kind}"), &["agent", "--kind", kind.as_str()])?;
+        }
+    } else {
+        supervisor.start("agents", &["agent"])?;
     }
     supervisor.start("dashboard", &["dashboard", "--person", OPERATOR])?;
     make_current(&layout.dir)?;

@@ -31,10 +31,10 @@ use picket_loadtest::kubernetes_api::{self, ApiTokens};
 use picket_loadtest::report::{GRACE_EMITTER_MS, Observations};
 use picket_loadtest::scenario::{EARN_DAY_S, Scenario, schedule, schedule_at_pace};
 use picket_loadtest::truth::TruthRecord;
-use picket_pipeline::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
-use picket_pipeline::agent::{Agent, AgentPorts, AgentSettings};
-use picket_pipeline::early_policy::EarlyPolicy;
-use picket_pipeline::observer::{Observer, ObserverSettings};
+use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
+use picket_agent_runtime::EarlyPolicy;
+use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_state_machine::{InMemoryCoordinator, InMemoryHandle};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -85,7 +85,7 @@ impl Notifier for SimOnCall {
     }
 }
 
-type SimAgent = Agent<InMemoryBus, InMemoryHandle, EvidenceEngine, EarlyPolicy, SimOnCall>;
+type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, EarlyPolicy, SimOnCall>;
 type SimObserver = Observer<InMemoryBus, InMemoryHandle, Kubernetes>;
 type SimActuator = Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
@@ -163,7 +163,7 @@ pub struct World {
     channels: BTreeMap<ClusterName, LossyChannel>,
     observers: Vec<SimObserver>,
     actuators: Vec<SimActuator>,
-    agents: Vec<SimAgent>,
+    agents: SimAgents,
     pending_since: BTreeMap<EntryId, Timestamp>,
     /// Sends the observers the changes of their clusters' objects. Empty if the observers read lists instead.
     change_feeds: BTreeMap<ClusterName, ChangeFeed>,
@@ -276,7 +276,7 @@ impl World {
                 policy: EarlyPolicy { rules },
                 notifier: person.clone(),
             };
-            Agent::new(profile(kind), agent_settings(&names, config.mesh.look_interval.ms()), ports, seed)
+            (profile(kind), ports)
         });
         // Each cluster's telemetry is disturbed by its own random numbers.
         let channels =
@@ -294,7 +294,7 @@ impl World {
             clusters,
             observers,
             actuators,
-            agents: agents.into(),
+            agents: AgentGroup::new(agents, agent_settings(&names, config.mesh.look_interval.ms()), seed),
             pending_since: BTreeMap::new(),
             denies: false,
             history: History::default(),
@@ -344,9 +344,7 @@ impl World {
             for observer in &mut self.observers {
                 retries.record(observer.step(now).await)?;
             }
-            for agent in &mut self.agents {
-                retries.record(agent.step(now).await)?;
-            }
+            retries.record(self.agents.step(now).await)?;
             self.record_incidents(now).await?;
             let clock = {
                 let now = self.now.clone();

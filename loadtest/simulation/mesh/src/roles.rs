@@ -18,10 +18,10 @@ use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_diagnosis::model::{AdvisedEngine, Caps, Panel, Price};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings as EngineSettings};
 use picket_kubernetes::{ApiObjects, Reader};
-use picket_pipeline::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
-use picket_pipeline::agent::{Agent, AgentPorts, AgentProfile, AgentSettings};
-use picket_pipeline::early_policy::EarlyPolicy;
-use picket_pipeline::observer::{Observer, ObserverSettings};
+use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
+use picket_agent_runtime::EarlyPolicy;
+use picket_cluster_control::observer::{Observer, ObserverSettings};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::future::Future;
@@ -113,7 +113,7 @@ impl RoleContext {
             notifier: OnCall(self.site.clone()),
         };
         let settings = agent_settings(&name, &self.site);
-        let mut agent = Agent::new(without_delays(profile), settings, ports, incarnation);
+        let mut agent = AgentGroup::new([(without_delays(profile), ports)], settings, incarnation);
         steps!(self.world, &name, STEP_MS, agent.step(World::wall()));
     }
 

@@ -40,7 +40,7 @@ impl Coordinator for Ledger {
         let compacted = revision < self.changes_from || revision > newest;
         let numbered = self.entries.iter().cloned().zip(1..).filter(|(_, number)| !compacted && *number > revision);
         let changes = numbered.map(|(entry, revision)| LedgerChange { revision, entry, permit: None }).collect();
-        Ok(WatchPage { changes, revision: newest, compacted })
+        Ok(WatchPage { now: None, changes, revision: newest, compacted })
     }
 }
 

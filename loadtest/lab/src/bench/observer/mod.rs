@@ -12,7 +12,7 @@ use picket_core::config::Config;
 use picket_core::ids::Principal;
 use picket_detection::DetectionSettings;
 use picket_kubernetes::{ApiObjects, ClusterAccess, FollowedReader, KubernetesReader, client};
-use picket_pipeline::observer::{Observer, ObserverSettings};
+use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_state_machine::InMemoryCoordinator;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;

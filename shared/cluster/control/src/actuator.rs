@@ -464,7 +464,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         if body.demonstration && !self.settings.demonstration {
             return Err(ClaimError::Void("permits of the demonstration CA are not honoured on a real cluster".into()));
         }
-        let now = self.ports.coordinator.status().await?.now;
+        let now = self.ports.coordinator.now(self.revision).await?;
         if now >= body.expires_at {
             return Err(ClaimError::Void(format!("the permit expired at {}, it is {now}", body.expires_at)));
         }

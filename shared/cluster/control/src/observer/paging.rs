@@ -1,6 +1,6 @@
 //! Publishes one page for each problem that the cluster's API shows, and ends the page when the workload has recovered.
 
-use crate::pages::ProblemPage;
+use picket_core::pages::ProblemPage;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};

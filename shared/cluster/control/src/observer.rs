@@ -7,10 +7,10 @@ mod paging;
 mod problems;
 mod published;
 
-use crate::edges::EdgeFinder;
-use crate::intake::{Intake, BacklogTicker};
+use picket_detection::edges::EdgeFinder;
+use picket_detection::intake::{Intake, BacklogTicker};
 use crate::monitor::{Health, Sample, Watch};
-use crate::topics::{self, PublishedFacts};
+use picket_core::topics::{self, PublishedFacts};
 use foreign_changes::{ForeignChanges, PROPOSALS_MAX};
 use names::PublishedNames;
 use picket_core::action::{Digest, Remediation};
@@ -297,7 +297,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     async fn post_facts(&mut self, epoch: u64) -> PortResult<()> {
         // The time is read from the coordinator before the cluster is read, so the facts can only be younger than they claim [M9].
-        let echo = self.coordinator.status().await?.now;
+        let echo = self.coordinator.now(self.revision).await?;
         // The reservations are read first too. An action that is claimed meanwhile may then be counted twice, but a released one is never
         // missed.
         let open = self.coordinator.entries(0).await?;

@@ -1,22 +1,13 @@
-//! Turns telemetry into proposals. The coordinator does not trust agents and makes all decisions.
+//! Diagnoses incidents, proposes actions, and follows them in the ledger.
 
-mod case;
-mod cluster;
-mod denials;
-mod experience;
-mod ledger_symptoms;
-mod left_open;
-mod facts_cache;
-
-pub use case::Case;
-
-use crate::agent::case::{NextStep, is_incident_open};
-use crate::agent::cluster::ClusterView;
-use crate::agent::denials::Denials;
-use crate::agent::experience::{Experience, post_mortem};
-use crate::agent::ledger_symptoms::backward_compatible;
-use crate::agent::left_open::resolve_left_open;
-use crate::pages::has_open_page;
+use crate::{AgentPorts, AgentProfile, AgentSettings, Case};
+use crate::case::{NextStep, is_incident_open};
+use crate::cluster::ClusterView;
+use crate::denials::Denials;
+use crate::experience::{Experience, post_mortem};
+use crate::ledger_symptoms::backward_compatible;
+use crate::left_open::resolve_left_open;
+use picket_core::pages::has_open_page;
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
@@ -35,76 +26,42 @@ use picket_detection::{CorrelationSettings, DetectionSettings, Detector, Inciden
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The properties in which agents differ.
-#[derive(Clone)]
-pub struct AgentProfile {
-    pub kind: AgentKind,
-    /// Returns findings that need a long window instead of a deviation, such as waste. Called once per service and tick.
-    pub findings: fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>,
-    /// Returns the saving of an action in US dollars per month.
-    pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
-    /// Whether the agent's findings can wait. Such an agent carries out one action at a time, only in clusters without other open
-    /// incidents, and never pages a person.
-    pub patient: bool,
-}
 
-/// The settings of an agent.
-#[derive(Clone)]
-pub struct AgentSettings {
-    /// A part of the names of the agent's durable consumers.
-    pub name: String,
-    /// The clusters that the agent watches.
-    pub clusters: Vec<ClusterName>,
-    /// Reads `replay.>` instead of live telemetry. All actions are then limited to the phase Observe.
-    pub replay: bool,
-    /// Event time between two updates of the baselines.
-    pub tick_ms: i64,
-    /// The time between an incident's opening and its first diagnosis, because further symptoms usually follow the first ones.
-    pub settle_ms: i64,
-    /// The time between two diagnoses of one incident.
-    pub again_ms: i64,
-    /// A person is paged if the agent can neither diagnose nor fix an incident for this long.
-    pub page_after_ms: i64,
-    /// The maximum number of proposals for one incident. A person is paged after that.
-    pub attempts_max: u32,
-    pub detection: DetectionSettings,
-    pub correlation: CorrelationSettings,
-    /// Elapsed real time in milliseconds, for the latency of a diagnosis.
-    pub stopwatch: Arc<dyn Fn() -> f64 + Send + Sync>,
-}
 
-/// The ports that the agent calls.
-#[derive(Debug)]
-pub struct AgentPorts<B, C, D, P, N> {
-    /// Telemetry and topics.
-    pub bus: B,
-    /// A client that authenticates as this agent.
-    pub coordinator: C,
-    /// Finds causes.
-    pub engine: D,
-    /// Checks the limits before the coordinator does.
-    pub policy: P,
-    /// Sends pages.
-    pub notifier: N,
-}
 
 /// How long the agent remembers Picket's own actions.
 const ACTS_KEPT_MS: i64 = 15 * 60_000;
 
-/// One agent over all its clusters.
-pub struct Agent<B, C, D, P, N> {
-    profile: AgentProfile,
+/// The inputs that all agents of a process share in one step.
+#[derive(Copy, Clone)]
+pub(crate) struct Round<'a> {
+    pub clusters: &'a BTreeMap<ClusterName, ClusterView>,
+    /// Read before the telemetry of this step.
+    pub status: &'a CoordinatorStatus,
+    pub now: Timestamp,
+}
+
+impl Round<'_> {
+    /// Returns the coordinator's time at which the metrics about an action's target were last complete.
+    fn evidence_echo(self, action: &Action) -> Timestamp {
+        let view = self.clusters.get(&action.service.cluster);
+        let age_ms = view.map_or(0, |view| self.now.since_ms(view.seen_until(self.now)));
+        self.status.now.plus_ms(-age_ms)
+    }
+}
+
+/// One agent with its cases in all clusters.
+pub(crate) struct Agent<B, C, D, P, N> {
+    pub profile: AgentProfile,
     settings: AgentSettings,
-    ports: AgentPorts<B, C, D, P, N>,
-    clusters: BTreeMap<ClusterName, ClusterView>,
-    cases: BTreeMap<IncidentId, Case>,
+    pub ports: AgentPorts<B, C, D, P, N>,
+    pub cases: BTreeMap<IncidentId, Case>,
     /// Picket's own actions. The diagnosis must not mistake their rollouts for a bad deployment.
     acts: Vec<ChangeEvent>,
     /// The results of the actions of all agents.
-    experience: Experience,
+    pub experience: Experience,
     /// The remedies that people have denied, for any agent.
     denials: Denials,
-    revision: u64,
     nonce: u64,
 }
 
@@ -112,119 +69,59 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     /// Creates an agent. `nonce` keeps the ids of its proposals different from those before a restart.
     #[must_use]
     pub fn new(profile: AgentProfile, settings: AgentSettings, ports: AgentPorts<B, C, D, P, N>, nonce: u64) -> Self {
-        let clusters = settings.clusters.iter().map(|c| (c.clone(), ClusterView::new(c, profile.kind, &settings))).collect();
         Self {
             profile,
             settings,
             ports,
-            clusters,
             cases: BTreeMap::new(),
             acts: Vec::new(),
             experience: Experience::default(),
             denials: Denials::default(),
-            revision: 0,
             nonce,
         }
     }
 
-    /// Returns the agent's cases by incident.
-    #[must_use]
-    pub const fn cases(&self) -> &BTreeMap<IncidentId, Case> {
-        &self.cases
-    }
 
-    /// Returns the telemetry that belongs to no workload, by cluster, sender and reason.
-    pub fn unattributed(&self) -> impl Iterator<Item = (&ClusterName, UnattributedSignals)> {
-        self.clusters.iter().flat_map(|(cluster, view)| view.unattributed().map(move |lost| (cluster, lost)))
-    }
 
-    pub const fn ports(&self) -> &AgentPorts<B, C, D, P, N> {
-        &self.ports
-    }
 
-    /// Runs one round: telemetry, detection, correlation, changes in the ledger, diagnosis, proposals.
-    ///
-    /// # Errors
-    /// Returns an error if a port is unavailable. The caller can call this again.
-    pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
-        // The time is read from the coordinator before any evidence, so the evidence can only be younger than it claims [M9].
-        let status = self.ports.coordinator.status().await?;
-        for cluster in self.settings.clusters.clone() {
-            self.watch_cluster(&cluster, now).await?;
+
+    /// Opens, updates or resolves the case of one of this agent's incidents.
+    pub(crate) async fn handle_event(&mut self, event: IncidentEvent, view: &ClusterView, now: Timestamp) -> PortResult<()> {
+        // Further symptoms usually follow the first ones, and late metrics must have arrived.
+        let missing_ms = event.incident().onset.since_ms(view.seen_until(now)).max(0);
+        let diagnose_at = now.plus_ms(self.settings.settle_ms + missing_ms);
+        let id = event.incident().id.clone();
+        if let (IncidentEvent::Opened(_), Some(case)) = (&event, self.cases.get_mut(&id)) {
+            case.reopen(diagnose_at, now);
         }
-        self.experience.refresh(&self.ports.bus).await?;
-        self.follow_ledger(now, &status).await?;
-        for id in self.due(now) {
-            self.work_on(&id, now, &status).await?;
-        }
-        self.forget_old(now);
-        Ok(())
-    }
-
-    async fn watch_cluster(&mut self, cluster: &ClusterName, now: Timestamp) -> PortResult<()> {
-        let Some(view) = self.clusters.get_mut(cluster) else { return Ok(()) };
-        view.refresh(&self.ports.bus).await?;
-        let events = view.detect(&self.ports.bus, &self.settings, &self.profile, now).await?;
-        if !view.is_live(now) {
-            return Ok(());
-        }
-        for event in events {
-            match event {
-                IncidentEvent::Opened(incident) => {
-                    let next_at = self.first_diagnosis_at(&incident, now);
-                    if let Some(case) = self.cases.get_mut(&incident.id) {
-                        case.reopen(next_at, now);
-                    }
-                    self.update_case(incident, now).await?;
+        match event {
+            IncidentEvent::Opened(incident) | IncidentEvent::Updated(incident) => {
+                let case = self.cases.entry(id.clone()).or_insert_with(|| Case::new(incident.clone(), diagnose_at, now));
+                case.incident = incident;
+                case.relapse(now, view.interval_ms());
+            }
+            IncidentEvent::Resolved(incident) => {
+                if let Some(case) = self.cases.get_mut(&id) {
+                    case.incident = incident;
                 }
-                IncidentEvent::Updated(incident) => self.update_case(incident, now).await?,
-                IncidentEvent::Resolved(incident) => self.resolve(incident).await?,
             }
         }
-        if !self.settings.replay && self.clusters.get_mut(cluster).is_some_and(|view| view.is_ready_to_take_over(now)) {
-            resolve_left_open(&self.ports.bus, self.profile.kind, cluster, &self.cases, now).await?;
-            self.clusters.get_mut(cluster).into_iter().for_each(ClusterView::take_over);
+        self.publish(&id).await
+    }
+
+    /// Handles the changed ledger entries, and diagnoses the cases that are due.
+    pub(crate) async fn decide(&mut self, entries: &[LedgerEntry], round: Round<'_>) -> PortResult<()> {
+        self.follow_ledger(entries, round).await?;
+        for id in self.due(round.now) {
+            self.work_on(&id, round).await?;
         }
         Ok(())
     }
 
-    /// Returns the time of an incident's first diagnosis. Further symptoms usually follow the first ones, and late metrics must have
-    /// arrived.
-    fn first_diagnosis_at(&self, incident: &Incident, now: Timestamp) -> Timestamp {
-        let seen = self.seen_until(&incident.service.cluster, now);
-        now.plus_ms(self.settings.settle_ms + incident.onset.since_ms(seen).max(0))
-    }
 
-    /// Returns the time up to which the cluster's metrics are complete.
-    fn seen_until(&self, cluster: &ClusterName, now: Timestamp) -> Timestamp {
-        self.clusters.get(cluster).map_or(now, |view| view.seen_until(now))
-    }
 
-    /// Returns the age of the evidence about an action's target as a time of the coordinator. The evidence is as old as the newest complete
-    /// metrics.
-    fn evidence_echo(&self, action: &Action, status: &CoordinatorStatus, now: Timestamp) -> Timestamp {
-        status.now.plus_ms(-now.since_ms(self.seen_until(&action.service.cluster, now)))
-    }
 
-    async fn update_case(&mut self, incident: Incident, now: Timestamp) -> PortResult<()> {
-        if incident.agent != self.profile.kind {
-            return Ok(());
-        }
-        let id = incident.id.clone();
-        let first_at = self.first_diagnosis_at(&incident, now);
-        let interval_ms = self.clusters.get(&incident.service.cluster).map_or(0, ClusterView::interval_ms);
-        let case = self.cases.entry(id.clone()).or_insert_with(|| Case::new(incident.clone(), first_at, now));
-        case.incident = incident;
-        case.relapse(now, interval_ms);
-        self.publish(&id).await
-    }
 
-    async fn resolve(&mut self, incident: Incident) -> PortResult<()> {
-        let id = incident.id.clone();
-        let Some(case) = self.cases.get_mut(&id) else { return Ok(()) };
-        case.incident = incident;
-        self.publish(&id).await
-    }
 
     async fn publish(&self, id: &IncidentId) -> PortResult<()> {
         let Some(case) = self.cases.get(id) else { return Ok(()) };
@@ -240,18 +137,19 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.ports.bus.put(&IncidentRecord::topic(id), value).await
     }
 
-    fn due(&self, now: Timestamp) -> Vec<IncidentId> {
+    pub(crate) fn due(&self, now: Timestamp) -> Vec<IncidentId> {
         self.cases.iter().filter(|(_, case)| case.is_due(now)).map(|(id, _)| id.clone()).collect()
     }
 
     /// Removes cases ten minutes after they were resolved, so that a late outcome still finds its incident.
-    fn forget_old(&mut self, now: Timestamp) {
+    pub(crate) fn forget_old(&mut self, now: Timestamp) {
         self.cases.retain(|_, case| case.is_open() || now.since_ms(case.incident.updated_at) < 600_000);
     }
 
-    async fn diagnose(&self, case: &Case, now: Timestamp, status: &CoordinatorStatus) -> PortResult<Option<Diagnosis>> {
-        let Some(view) = self.clusters.get(&case.incident.service.cluster) else { return Ok(None) };
-        let reliability = status.phases.get(&self.profile.kind).map(|phase| phase.state.reliability.clone()).unwrap_or_default();
+    async fn diagnose(&self, case: &Case, round: Round<'_>) -> PortResult<Option<Diagnosis>> {
+        let now = round.now;
+        let Some(view) = round.clusters.get(&case.incident.service.cluster) else { return Ok(None) };
+        let reliability = round.status.phases.get(&self.profile.kind).map(|phase| phase.state.reliability.clone()).unwrap_or_default();
         let context: DiagnosisContext = view.context(&case.incident, &self.acts, reliability, self.experience.all(), now);
         let started = (self.settings.stopwatch)();
         let mut diagnosis = self.ports.engine.diagnose(&case.incident, &context).await?;
@@ -260,9 +158,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(Some(diagnosis))
     }
 
-    async fn work_on(&mut self, id: &IncidentId, now: Timestamp, status: &CoordinatorStatus) -> PortResult<()> {
+    async fn work_on(&mut self, id: &IncidentId, round: Round<'_>) -> PortResult<()> {
+        let now = round.now;
         let Some(case) = self.cases.get(id) else { return Ok(()) };
-        let Some(diagnosis) = self.diagnose(case, now, status).await? else { return Ok(()) };
+        let Some(diagnosis) = self.diagnose(case, round).await? else { return Ok(()) };
         let denied = self.denied(&case.incident, &diagnosis);
         let Some(case) = self.cases.get_mut(id) else { return Ok(()) };
         case.next_at = now.plus_ms(self.settings.again_ms);
@@ -279,13 +178,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 case.decision = Some(why);
                 case.give_up();
             }
-            NextStep::Propose(action) => match self.must_wait(id, &action) {
+            NextStep::Propose(action) => match self.must_wait(id, &action, round) {
                 Some(why) => {
                     if let Some(case) = self.cases.get_mut(id) {
                         case.decision = Some(why);
                     }
                 }
-                None => self.propose(id, action, status, now).await?,
+                None => self.propose(id, action, round).await?,
             },
         }
         self.publish_and_page(id, now).await
@@ -299,22 +198,23 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     /// Returns the reason why a patient agent does not act now.
-    fn must_wait(&self, id: &IncidentId, action: &Action) -> Option<String> {
+    fn must_wait(&self, id: &IncidentId, action: &Action, round: Round<'_>) -> Option<String> {
         if !self.profile.patient {
             return None;
         }
         let cluster = &action.service.cluster;
-        if let Some(other_incident) = self.clusters.get(cluster).and_then(|view| view.other_incident(self.profile.kind)) {
+        if let Some(other_incident) = round.clusters.get(cluster).and_then(|view| view.other_incident(self.profile.kind)) {
             return Some(format!("waits: {} has an open incident", other_incident.service));
         }
         let busy = self.cases.iter().find(|(other, case)| *other != id && &case.incident.service.cluster == cluster && case.is_in_flight());
         busy.map(|(_, case)| format!("waits for the action on {}", case.incident.service))
     }
 
-    async fn propose(&mut self, id: &IncidentId, action: Action, status: &CoordinatorStatus, now: Timestamp) -> PortResult<()> {
+    async fn propose(&mut self, id: &IncidentId, action: Action, round: Round<'_>) -> PortResult<()> {
+        let now = round.now;
         let Some(case) = self.cases.get(id) else { return Ok(()) };
         let Some(Diagnosis { verdict: Verdict::Cause { cause, .. }, confidence, sentence, .. }) = &case.diagnosis else { return Ok(()) };
-        let view = self.clusters.get(&action.service.cluster);
+        let view = round.clusters.get(&action.service.cluster);
         let saving = view.and_then(|v| v.readings(&action.service)).and_then(|r| (self.profile.monthly_saving_usd)(&action, r));
         let proposal = Proposal {
             id: format!("{id}-{}-{}", self.nonce, case.proposals + 1).into(),
@@ -324,7 +224,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             severity: case.incident.severity,
             confidence: *confidence,
             services_degraded: case.services_degraded(),
-            evidence_echo: self.evidence_echo(&action, status, now),
+            evidence_echo: round.evidence_echo(&action),
             symptoms: backward_compatible(case.incident.symptoms()),
             action,
             replay: self.settings.replay,
@@ -416,11 +316,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 
-    async fn follow_ledger(&mut self, now: Timestamp, status: &CoordinatorStatus) -> PortResult<()> {
-        let page = self.ports.coordinator.watch(self.revision, 0).await?;
-        let entries =
-            if page.compacted { self.ports.coordinator.entries(100).await? } else { page.changes.into_iter().map(|c| c.entry).collect() };
-        self.revision = page.revision;
+    async fn follow_ledger(&mut self, entries: &[LedgerEntry], round: Round<'_>) -> PortResult<()> {
+        let now = round.now;
         for entry in entries.iter().filter(|e| e.state == EntryState::Claimed) {
             let action = entry.work.action();
             let kind = match action.remediation {
@@ -432,16 +329,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.acts.retain(|act| now.since_ms(act.at) < ACTS_KEPT_MS);
         entries.iter().for_each(|entry| self.denials.record(entry));
         let kind = self.profile.kind;
-        for entry in entries.into_iter().filter(|e| e.proposal.agent == kind) {
-            self.handle_entry(&entry, now, status).await?;
+        for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
+            self.handle_entry(entry, round).await?;
         }
         Ok(())
     }
 
-    async fn handle_entry(&mut self, entry: &LedgerEntry, now: Timestamp, status: &CoordinatorStatus) -> PortResult<()> {
+    async fn handle_entry(&mut self, entry: &LedgerEntry, round: Round<'_>) -> PortResult<()> {
+        let now = round.now;
         let id = entry.proposal.incident.clone();
         if entry.state == EntryState::Approved {
-            return self.refresh(entry, now, status).await;
+            return self.refresh(entry, round).await;
         }
         let ours = |case: &Case| case.entry.as_ref() == Some(&entry.id);
         if !self.cases.get(&id).is_some_and(ours) {
@@ -461,12 +359,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     ///
     /// A new diagnosis does not decide this: it might prefer another remedy, or none for a while, and the person who approved this action
     /// would not learn why it was not carried out.
-    async fn refresh(&mut self, entry: &LedgerEntry, now: Timestamp, status: &CoordinatorStatus) -> PortResult<()> {
+    async fn refresh(&mut self, entry: &LedgerEntry, round: Round<'_>) -> PortResult<()> {
         let action = entry.work.action();
         let command = match is_incident_open(&self.cases, &entry.proposal) {
             None => return Ok(()),
             Some(true) => {
-                let evidence_echo = self.evidence_echo(action, status, now);
+                let evidence_echo = round.evidence_echo(action);
                 Command::Refresh { entry: entry.id.clone(), digest: entry.digest.clone(), evidence_echo }
             }
             Some(false) => {
@@ -474,7 +372,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 Command::Withdraw { entry: entry.id.clone(), actuator_epoch: 0, why }
             }
         };
-        match self.ports.coordinator.submit(format!("refresh-{}-{}", entry.id, status.now.0).into(), command).await {
+        match self.ports.coordinator.submit(format!("refresh-{}-{}", entry.id, round.status.now.0).into(), command).await {
             // A coordinator group that still has a node of an earlier release refuses `Withdraw`. The approval then expires.
             Ok(_) | Err(PortError::Refused { .. }) => Ok(()),
             Err(error) => Err(error),

@@ -1,12 +1,12 @@
 //! Pages about problems that a cluster's API shows. The observer opens and ends them; the components that send messages read them from the
 //! bus.
 
-use picket_core::action::Digest;
-use picket_core::ids::{ClusterName, IncidentId, ServiceId};
-use picket_core::ports::{Bus, PortResult};
-use picket_core::severity::Severity;
-use picket_core::signal::clean_token;
-use picket_core::time::Timestamp;
+use crate::action::Digest;
+use crate::ids::{ClusterName, IncidentId, ServiceId};
+use crate::ports::{Bus, PortResult};
+use crate::severity::Severity;
+use crate::signal::clean_token;
+use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The newest page about a workload.
@@ -107,7 +107,7 @@ fn sent_topics(cluster: &ClusterName) -> String {
 }
 
 /// Returns whether a page about one of these workloads is open that no agent has sent. An agent then sends no page of its own.
-pub(crate) async fn has_open_page<B: Bus>(bus: &B, cluster: &ClusterName, workloads: &[ServiceId]) -> PortResult<bool> {
+pub async fn has_open_page<B: Bus>(bus: &B, cluster: &ClusterName, workloads: &[ServiceId]) -> PortResult<bool> {
     let pages = ProblemPage::of_cluster(bus, cluster).await?;
     Ok(pages.iter().any(|page| page.over_at.is_none() && !page.sent_by_agent && workloads.contains(&page.workload)))
 }

@@ -1,6 +1,6 @@
 //! Caches the facts that a cluster's observer publishes.
 
-use crate::topics::{self, PublishedFacts, PublishedService};
+use picket_core::topics::{self, PublishedFacts, PublishedService};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult, Readings};

@@ -1,10 +1,10 @@
-//! An agent's view of one cluster.
+//! The view of one cluster that the agents of a process share.
 
 use super::left_open::{SEEN_AFTER_MS, SEEN_AFTER_REPORTS};
 use super::facts_cache::FactsCache;
 use super::{AgentProfile, AgentSettings};
-use crate::intake::{Intake, BacklogTicker};
-use crate::topics;
+use picket_detection::intake::{Intake, BacklogTicker};
+use picket_core::topics;
 use picket_core::calibration::Reliability;
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::{GraphSnapshot, ServiceGraph};
@@ -25,12 +25,12 @@ const LIVE_LAG_MS: i64 = 20_000;
 const CHANGES_BEFORE_MS: i64 = 10 * 60_000;
 const CHANGES_BEFORE_REPORTS: i64 = 3;
 
-#[derive(Debug)]
 pub(super) struct ClusterView {
     cluster: ClusterName,
     intake: Intake,
     detector: Detector,
-    correlator: Correlator,
+    /// One per agent, so that hundreds of findings about waste leave room for the incidents of the other agents.
+    correlators: Vec<(AgentProfile, Correlator)>,
     graph: Arc<ServiceGraph>,
     facts_cache: FactsCache,
     graph_revision: u64,
@@ -50,20 +50,18 @@ struct Tick {
 }
 
 impl ClusterView {
-    pub(super) fn new(cluster: &ClusterName, kind: AgentKind, settings: &AgentSettings) -> Self {
-        let name = format!("agent-{kind}-{}", settings.name);
+    pub(super) fn new(cluster: &ClusterName, profiles: &[AgentProfile], settings: &AgentSettings) -> Self {
+        let kinds: Vec<_> = profiles.iter().map(|profile| profile.kind.as_str()).collect();
+        let name = format!("agent-{}-{}", kinds.join("-"), settings.name);
+        let correlators = profiles.iter().map(|profile| {
+            let settings = CorrelationSettings { agent: Some(profile.kind), id_prefix: format!("inc-{}-{}", profile.kind, settings.name), ..settings.correlation.clone() };
+            (profile.clone(), Correlator::new(settings, cluster.clone()))
+        });
         Self {
             cluster: cluster.clone(),
             intake: Intake::new(&name, cluster, settings.replay),
             detector: Detector::new(settings.detection.clone()),
-            correlator: Correlator::new(
-                CorrelationSettings {
-                    agent: Some(kind),
-                    id_prefix: format!("inc-{kind}-{}", settings.name),
-                    ..settings.correlation.clone()
-                },
-                cluster.clone(),
-            ),
+            correlators: correlators.collect(),
             graph: Arc::default(),
             facts_cache: FactsCache::default(),
             graph_revision: 0,
@@ -97,7 +95,8 @@ impl ClusterView {
 
     /// Returns an open incident with an impact that belongs to another agent.
     pub(super) fn other_incident(&self, kind: AgentKind) -> Option<&Incident> {
-        self.correlator.open().find(|i| i.agent != kind && i.anomalies.iter().any(|a| has_impact(a.symptom)))
+        let (_, correlator) = self.correlators.iter().find(|(profile, _)| profile.kind == kind)?;
+        correlator.open().find(|i| i.agent != kind && i.anomalies.iter().any(|a| has_impact(a.symptom)))
     }
 
     pub(super) fn facts(&self) -> Option<&ClusterFacts> {
@@ -135,7 +134,6 @@ impl ClusterView {
         &mut self,
         bus: &B,
         settings: &AgentSettings,
-        profile: &AgentProfile,
         now: Timestamp,
     ) -> PortResult<Vec<IncidentEvent>> {
         let mut backlog = (!self.is_live(now)).then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
@@ -157,48 +155,38 @@ impl ClusterView {
             return Ok(Vec::new());
         }
         self.last_tick = Some(Tick { at: data_now, newest });
-        let mut anomalies = self.detector.tick(data_now);
-        let seen = self.detector.seen_until(data_now);
-        let services: Vec<_> = self.detector.services().cloned().collect();
-        for service in services {
-            let readings = self.readings_of(&service, data_now);
-            anomalies.extend((profile.findings)(&mut self.detector, &service, &readings, seen));
-        }
-        self.correlator.note_changes(&self.detector.changes(seen.plus_ms(-settings.correlation.dedup_window_ms)), seen);
-        self.correlator.set_reporting_interval(self.detector.interval_ms());
-        self.correlator.set_monitored_services(self.detector.monitored_services(data_now));
-        let before = self.correlator.suppressed();
-        let events = self.correlator.ingest(&anomalies, &self.graph, self.facts_cache.facts.as_deref(), seen, data_now);
-        let more = self.correlator.suppressed() - before;
-        if more > 0 {
-            let (cluster, open) = (self.cluster.as_str(), self.correlator.open().count());
-            tracing::warn!(
-                cluster,
-                open,
-                "incident storm: {more} more problems were merged into open incidents"
-            );
-        }
-        Ok(events)
+        Ok(self.tick(settings, data_now))
     }
 
-    /// Returns the readings from telemetry, completed with values from the cluster's API.
-    fn readings_of(&self, service: &ServiceId, now: Timestamp) -> Readings {
-        let seen = self.detector.readings(service, now);
-        let Some(known) = self.facts_cache.readings.get(service) else { return seen };
-        Readings {
-            memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
-            cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
-            memory_request_bytes: known.memory_request_bytes.or(seen.memory_request_bytes),
-            replicas_desired: known.replicas_desired.or(seen.replicas_desired),
-            replicas_before_zero: known.replicas_before_zero,
-            revision: known.revision.or(seen.revision),
-            autoscaler: known.autoscaler.clone(),
-            // Telemetry contains the container that reported last, which does not identify the main one among several.
-            container: known.container.clone().or_else(|| seen.container.clone().filter(|_| known.containers.is_empty())),
-            containers: known.containers.clone(),
-            ..seen
+    fn tick(&mut self, settings: &AgentSettings, now: Timestamp) -> Vec<IncidentEvent> {
+        let deviations = self.detector.tick(now);
+        let seen = self.detector.seen_until(now);
+        let changes = self.detector.changes(seen.plus_ms(-settings.correlation.dedup_window_ms));
+        let (interval_ms, monitored) = (self.detector.interval_ms(), self.detector.monitored_services(now));
+        let mut events = Vec::new();
+        for (profile, correlator) in &mut self.correlators {
+            let mut anomalies = deviations.clone();
+            if let Some(findings) = profile.findings {
+                let services: Vec<_> = self.detector.services().cloned().collect();
+                for service in services {
+                    let readings = merged_readings(&self.detector, &self.facts_cache, &service, now);
+                    anomalies.extend(findings(&mut self.detector, &service, &readings, seen));
+                }
+            }
+            correlator.note_changes(&changes, seen);
+            correlator.set_reporting_interval(interval_ms);
+            correlator.set_monitored_services(monitored.clone());
+            let before = correlator.suppressed();
+            events.extend(correlator.ingest(&anomalies, &self.graph, self.facts_cache.facts.as_deref(), seen, now));
+            let more = correlator.suppressed() - before;
+            if more > 0 {
+                let (cluster, open) = (self.cluster.as_str(), correlator.open().count());
+                tracing::warn!(cluster, open, "incident storm: {more} more problems were merged into open incidents");
+            }
         }
+        events
     }
+
 
     /// Returns the time up to which the metrics are complete at `now`.
     pub(super) const fn seen_until(&self, now: Timestamp) -> Timestamp {
@@ -225,13 +213,32 @@ impl ClusterView {
             graph: self.graph.clone(),
             facts: self.facts_cache.facts.clone(),
             changes,
-            readings: services.into_iter().map(|s| (s.clone(), self.readings_of(&s, now))).collect(),
+            readings: services.into_iter().map(|s| (s.clone(), merged_readings(&self.detector, &self.facts_cache, &s, now))).collect(),
             now: self.seen_until(now),
             reliability,
             post_mortems,
         }
     }
 }
+
+    /// Returns the readings from telemetry, completed with values from the cluster's API.
+    fn merged_readings(detector: &Detector, facts_cache: &FactsCache, service: &ServiceId, now: Timestamp) -> Readings {
+        let seen = detector.readings(service, now);
+        let Some(known) = facts_cache.readings.get(service) else { return seen };
+        Readings {
+            memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
+            cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
+            memory_request_bytes: known.memory_request_bytes.or(seen.memory_request_bytes),
+            replicas_desired: known.replicas_desired.or(seen.replicas_desired),
+            replicas_before_zero: known.replicas_before_zero,
+            revision: known.revision.or(seen.revision),
+            autoscaler: known.autoscaler.clone(),
+            // Telemetry contains the container that reported last, which does not identify the main one among several.
+            container: known.container.clone().or_else(|| seen.container.clone().filter(|_| known.containers.is_empty())),
+            containers: known.containers.clone(),
+            ..seen
+        }
+    }
 
 /// Returns whether the next tick is due. Senders report at a fixed interval, so ticks follow their reports. An independent timer would see new data half an interval later on average.
 fn is_due(last: Tick, now: Tick, all_in: bool, tick_ms: i64) -> bool {
@@ -280,7 +287,7 @@ mod tests {
     async fn attributes_telemetry_by_published_names() {
         let cluster = ClusterName::from("east");
         let settings = settings(&cluster);
-        let mut view = ClusterView::new(&cluster, AgentKind::Sre, &settings);
+        let mut view = ClusterView::new(&cluster, &[], &settings);
         let (bus, workload) = (InMemoryBus::default(), ServiceId::new("east", "shop", "accounts"));
         let sent = Resource { service: ServiceId::new("east", "shop", "account-service"), ..Resource::default() };
         assert_eq!(view.detector.resolve(&sent), Ok(sent.service.clone()));
@@ -311,10 +318,8 @@ mod tests {
                 SignalBatch { cluster: cluster.clone(), namespace: "shop".into(), kind: SignalKind::Metrics, replay: false, signals };
             bus.publish(&batch, &Digest::of(&interval.to_be_bytes())).await.unwrap();
         }
-        let mut view = ClusterView::new(&cluster, AgentKind::Sre, &settings);
-        let profile =
-            AgentProfile { kind: AgentKind::Sre, findings: |_, _, _, _| Vec::new(), monthly_saving_usd: |_, _| None, patient: false };
-        view.detect(&bus, &settings, &profile, start.plus_ms(60 * 30_000)).await.unwrap();
+        let mut view = ClusterView::new(&cluster, &[], &settings);
+        view.detect(&bus, &settings, start.plus_ms(60 * 30_000)).await.unwrap();
         let memory = view.detector.series_of(&workload).into_iter().find(|series| series.name.contains("memory")).unwrap();
         assert!(memory.points.len() >= 58 && memory.sigma.is_some(), "{} points", memory.points.len());
     }

@@ -3,7 +3,7 @@
 use super::first_scan::FirstScan;
 use super::json;
 use super::paging::Paging;
-use crate::pages::ProblemPage;
+use picket_core::pages::ProblemPage;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cluster_problem::{ClusterProblem, Impact};
@@ -243,7 +243,7 @@ fn incident(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pages::has_open_page;
+    use picket_core::pages::has_open_page;
     use picket_adapters::in_memory::InMemoryBus;
     use picket_core::cause::Cause;
 

@@ -1,14 +1,14 @@
-//! The topics with the observer's latest values. Incidents and freshness: `picket_core::incident_record`.
+//! The topics with the observer's latest values. Incidents and freshness: `crate::incident_record`.
 
-use picket_core::action::Digest;
-use picket_core::facts::{ClusterFacts, ServiceFacts};
-use picket_core::ids::{ClusterName, ServiceId};
-use picket_core::ports::Readings;
-use picket_core::signal::clean_token;
+use crate::action::Digest;
+use crate::facts::{ClusterFacts, ServiceFacts};
+use crate::ids::{ClusterName, ServiceId};
+use crate::ports::Readings;
+use crate::signal::clean_token;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Returns the topic for the service graph of a cluster; value: [`picket_core::graph::GraphSnapshot`].
+/// Returns the topic for the service graph of a cluster; value: [`crate::graph::GraphSnapshot`].
 #[must_use]
 pub fn graph(cluster: &ClusterName) -> String {
     format!("graph.{}", clean_token(cluster.as_str()))
@@ -20,7 +20,7 @@ pub fn facts(cluster: &ClusterName) -> String {
     format!("facts.{}", clean_token(cluster.as_str()))
 }
 
-/// Returns the topic for the time of the first scan at a cluster's problems; value: a [`picket_core::time::Timestamp`].
+/// Returns the topic for the time of the first scan at a cluster's problems; value: a [`crate::time::Timestamp`].
 #[must_use]
 pub fn first_scan(cluster: &ClusterName) -> String {
     format!("first-look.{}", clean_token(cluster.as_str()))
@@ -45,7 +45,7 @@ pub fn workload_names(cluster: &ClusterName) -> String {
     format!("names.{}.", clean_token(cluster.as_str()))
 }
 
-/// Returns the topic for the names of a workload; value: [`picket_core::workload_names::WorkloadNames`], without pods and aliases once the
+/// Returns the topic for the names of a workload; value: [`crate::workload_names::WorkloadNames`], without pods and aliases once the
 /// workload no longer exists.
 #[must_use]
 pub fn names_of(workload: &ServiceId) -> String {

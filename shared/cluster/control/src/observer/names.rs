@@ -1,7 +1,7 @@
 //! Publishes the names of a cluster's workloads. Each workload has a topic, which is written when its names change.
 
 use super::json;
-use crate::topics;
+use picket_core::topics;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};

@@ -1,7 +1,7 @@
 //! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Only later ones cause pages.
 
 use super::json;
-use crate::topics;
+use picket_core::topics;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};

@@ -345,7 +345,7 @@ impl Coordinator for World {
             let permit = (*state == EntryState::Permitted).then(|| ledger.entries[id].permit.clone());
             LedgerChange { revision, entry: ledger.entry(id, *state), permit }
         });
-        Ok(WatchPage { changes: changes.collect(), revision: ledger.changes.len() as u64, compacted: false })
+        Ok(WatchPage { now: None, changes: changes.collect(), revision: ledger.changes.len() as u64, compacted: false })
     }
 }
 

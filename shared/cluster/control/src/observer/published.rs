@@ -1,7 +1,7 @@
 //! Publishes a cluster's services on the bus. Only changes are published, so the cost of an idle cluster does not depend on its size.
 
 use super::json;
-use crate::topics::{self, PublishedService};
+use picket_core::topics::{self, PublishedService};
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult, Readings};

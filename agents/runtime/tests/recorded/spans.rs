@@ -7,7 +7,7 @@ use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::signal::Signal;
 use picket_core::workload_names::{PodNames, WorkloadNames};
-use picket_pipeline::edges::EdgeFinder;
+use picket_detection::edges::EdgeFinder;
 use std::collections::BTreeMap;
 
 fn calls(files: &[&str]) -> Vec<String> {

@@ -3,7 +3,7 @@
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{NetworkFlow, Signal, Span, SpanKind};
-use picket_detection::Detector;
+use crate::Detector;
 use std::collections::{HashMap, VecDeque};
 
 /// Joins the two sides of a call, whichever arrives first.
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
     use picket_core::signal::Resource;
     use picket_core::time::Timestamp;
-    use picket_detection::DetectionSettings;
+    use crate::DetectionSettings;
 
     fn span(service: &str, kind: SpanKind, id: &str, parent: &str) -> Signal {
         Signal::Span(Span {

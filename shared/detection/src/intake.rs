@@ -4,7 +4,7 @@ use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortResult, Subscription};
 use picket_core::signal::{Signal, clean_token};
 use picket_core::time::Timestamp;
-use picket_detection::exporters::Exporters;
+use crate::exporters::Exporters;
 
 /// The maximum number of batches per pull. It limits the memory of one step.
 const PULL_MAX: usize = 256;

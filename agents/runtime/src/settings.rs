@@ -1,0 +1,64 @@
+//! The profile, the settings and the ports of an agent.
+
+use picket_core::action::Action;
+use picket_core::anomaly::Anomaly;
+use picket_core::ids::{AgentKind, ClusterName, ServiceId};
+use picket_core::ports::Readings;
+use picket_core::time::Timestamp;
+use picket_detection::{CorrelationSettings, DetectionSettings, Detector};
+use std::sync::Arc;
+
+/// The properties in which agents differ.
+#[derive(Clone)]
+pub struct AgentProfile {
+    pub kind: AgentKind,
+    pub findings: Option<FindAnomalies>,
+    /// Returns the saving of an action in US dollars per month.
+    pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
+    /// Whether the agent's findings can wait. Such an agent carries out one action at a time, only in clusters without other open
+    /// incidents, and never pages a person.
+    pub patient: bool,
+}
+
+/// The settings of an agent.
+#[derive(Clone)]
+pub struct AgentSettings {
+    /// A part of the names of the agent's durable consumers.
+    pub name: String,
+    /// The clusters that the agent watches.
+    pub clusters: Vec<ClusterName>,
+    /// Reads `replay.>` instead of live telemetry. All actions are then limited to the phase Observe.
+    pub replay: bool,
+    /// Event time between two updates of the baselines.
+    pub tick_ms: i64,
+    /// The time between an incident's opening and its first diagnosis, because further symptoms usually follow the first ones.
+    pub settle_ms: i64,
+    /// The time between two diagnoses of one incident.
+    pub again_ms: i64,
+    /// A person is paged if the agent can neither diagnose nor fix an incident for this long.
+    pub page_after_ms: i64,
+    /// The maximum number of proposals for one incident. A person is paged after that.
+    pub attempts_max: u32,
+    pub detection: DetectionSettings,
+    pub correlation: CorrelationSettings,
+    /// Elapsed real time in milliseconds, for the latency of a diagnosis.
+    pub stopwatch: Arc<dyn Fn() -> f64 + Send + Sync>,
+}
+
+/// The ports that the agent calls.
+#[derive(Debug)]
+pub struct AgentPorts<B, C, D, P, N> {
+    /// Telemetry and topics.
+    pub bus: B,
+    /// A client that authenticates as this agent.
+    pub coordinator: C,
+    /// Finds causes.
+    pub engine: D,
+    /// Checks the limits before the coordinator does.
+    pub policy: P,
+    /// Sends pages.
+    pub notifier: N,
+}
+
+/// Returns findings that need a long window instead of a deviation, such as waste. Called once per service and tick.
+pub type FindAnomalies = fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>;
