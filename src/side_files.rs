@@ -4,7 +4,7 @@
 
 use crate::config_file;
 use anyhow::bail;
-use picket_chatops::secret::Secret;
+use picket_core::secret::Secret;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_clouds::CloudSettings;
 use picket_core::config::{Cluster, Config, GitOps};

@@ -1,5 +1,6 @@
 //! Builds adapters from the configuration.
 
+use picket_core::time::Clock;
 use anyhow::Context as _;
 use picket_adapters::clock::RunClock;
 use picket_adapters::nats::{JetStreamBus, StreamSettings};
@@ -35,7 +36,7 @@ impl Wiring {
 
     /// Returns the clock as a function, for code without I/O.
     #[must_use]
-    pub fn now(&self) -> Arc<dyn Fn() -> Timestamp + Send + Sync> {
+    pub fn now(&self) -> Clock {
         let clock = self.clock;
         Arc::new(move || clock.now())
     }

@@ -1,6 +1,7 @@
 //! Starts and stops a coordinator node.
 
-use crate::api::{self, Clock, Node};
+use picket_core::time::Clock;
+use crate::api::{self, Node};
 use crate::log::{DiskLog, LogError};
 use crate::membership;
 use crate::pki::{self, PkiError};

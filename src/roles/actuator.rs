@@ -1,6 +1,7 @@
 //! `picket actuator`: carries out permitted actions in one cluster. It is the only role with write
 //! credentials.
 
+use picket_core::time::Clock;
 use super::write_access::WithWriteAccess;
 use crate::counted::Counted;
 use crate::cluster_executor::ClusterExecutor;
@@ -91,7 +92,7 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
 }
 
 /// Logs problems of the delivery from git to the cluster, as long as the process runs.
-async fn follow(mut deliveries: DeliveryWatch, clock: Arc<dyn Fn() -> Timestamp + Send + Sync>) {
+async fn follow(mut deliveries: DeliveryWatch, clock: Clock) {
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {

@@ -12,6 +12,7 @@ pub mod pager;
 pub mod store;
 mod write_access;
 
+use picket_core::retry::Backoff;
 use picket_core::ports::{PortError, WorkReporter};
 use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
@@ -46,7 +47,7 @@ pub async fn shutdown_signal() {
 
 /// Runs steps until the process should exit, and reports the result of each.
 pub async fn drive(every_ms: u64, reporter: &dyn WorkReporter, mut step: impl AsyncFnMut() -> Result<(), PortError>) {
-    let mut backoff = Backoff::new(every_ms);
+    let mut backoff = RetryState::new(every_ms);
     let end = shutdown_signal();
     tokio::pin!(end);
     loop {
@@ -69,7 +70,7 @@ pub async fn drive(every_ms: u64, reporter: &dyn WorkReporter, mut step: impl As
 /// Pauses between steps. They are short while steps succeed, and grow (with jitter) while steps
 /// fail.
 #[derive(Debug)]
-struct Backoff {
+struct RetryState {
     every: Duration,
     failures: u32,
 }
@@ -77,7 +78,7 @@ struct Backoff {
 /// Longest pause after failures.
 const PAUSE_MAX_MS: u64 = 5_000;
 
-impl Backoff {
+impl RetryState {
     const fn new(every_ms: u64) -> Self {
         Self { every: Duration::from_millis(every_ms), failures: 0 }
     }
@@ -97,9 +98,8 @@ impl Backoff {
                     tracing::warn!(%error, "step failed; trying again");
                 }
                 self.failures = (self.failures + 1).min(16);
-                let base = (self.every.as_millis() as u64) << self.failures.min(5);
-                let jitter = rand::random_range(0.5..1.0);
-                Duration::from_millis((base.min(PAUSE_MAX_MS) as f64 * jitter) as u64)
+                let backoff = Backoff { first_ms: 2 * self.every.as_millis() as u64, max_ms: PAUSE_MAX_MS };
+                backoff.delay(self.failures, rand::random())
             }
         }
     }

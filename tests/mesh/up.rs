@@ -18,7 +18,7 @@ fn crashing_pod(name: &str, since: &str, owner: &Value) -> Value {
 
 /// Returns an important Deployment whose only pod has just started to crash.
 fn crashing_deployment() -> [Value; 3] {
-    let since = picket_chatops::words::rfc3339(picket_adapters::clock::wall_clock());
+    let since = picket_adapters::clock::wall_clock().to_rfc3339();
     let owned_by = |kind: &str, name: &str| json!([{"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": name, "controller": true}]);
     let spec = json!({"replicas": 1, "selector": {"matchLabels": {"app": "cart"}}, "template": {
         "metadata": {"labels": {"app": "cart"}}, "spec": {"containers": [{"name": "app", "image": "app:2"}]}}});

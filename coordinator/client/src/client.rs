@@ -1,6 +1,7 @@
 //! Calls to the coordinator. Each call has a deadline and is retried on other nodes
 //! under the same request id.
 
+use picket_core::retry::Backoff;
 use crate::errors::FailedAttempt;
 use crate::identity;
 use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, command_connector};
@@ -21,10 +22,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Longest pause between two attempts.
-const BACKOFF_MAX_MS: u64 = 1_000;
-/// First pause between two attempts.
-const BACKOFF_MIN_MS: u64 = 20;
+const BACKOFF: Backoff = Backoff { first_ms: 20, max_ms: 1_000 };
 /// Deadline for one attempt, so that a node that hangs cannot use up the
 /// whole deadline of the call.
 const ATTEMPT_MAX_MS: u64 = 6_000;
@@ -214,7 +212,7 @@ impl CoordinatorClient {
         let name = call.name();
         let waits_ms = if let Call::Read { server_waits_ms, .. } = call { *server_waits_ms } else { 0 };
         let deadline = Instant::now() + self.inner.timeout + Duration::from_millis(waits_ms);
-        let mut pause_ms = BACKOFF_MIN_MS;
+        let mut failures = 0;
         let mut maybe_done = false;
         let route = &self.inner.route;
         let mut node = route.first(Instant::now());
@@ -229,7 +227,8 @@ impl CoordinatorClient {
             if !attempt.retry {
                 return Err(attempt.error);
             }
-            let pause = self.pause(pause_ms, &attempt.error);
+            failures += 1;
+            let pause = self.pause(failures, &attempt.error);
             if Instant::now() + pause >= deadline {
                 // An earlier attempt may have been applied, so the outcome is unknown.
                 let unknown = maybe_done && !matches!(call, Call::Read { .. });
@@ -237,18 +236,17 @@ impl CoordinatorClient {
             }
             tracing::debug!(call = name, endpoint = route.url(node), error = %attempt.error, "retrying the call");
             tokio::time::sleep(pause).await;
-            pause_ms = (pause_ms * 2).min(BACKOFF_MAX_MS);
             node = route.after(node);
         }
     }
 
-    fn pause(&self, pause_ms: u64, error: &PortError) -> Duration {
-        let jitter = match self.inner.jitter.lock() {
-            Ok(mut rng) => rng.random_range(0..=pause_ms),
-            Err(_) => pause_ms,
+    fn pause(&self, failures: u32, error: &PortError) -> Duration {
+        let draw = self.inner.jitter.lock().map_or(1.0, |mut rng| rng.random());
+        let requested = match error {
+            PortError::Full { retry_after_ms, .. } => Some(Duration::from_millis(*retry_after_ms)),
+            _ => None,
         };
-        let asked = if let PortError::Full { retry_after_ms, .. } = error { *retry_after_ms } else { 0 };
-        Duration::from_millis(asked + pause_ms / 2 + jitter / 2)
+        BACKOFF.delay_after(failures, requested, draw)
     }
 
     async fn attempt(&self, call: &Call<'_>, name: &str, node: usize, timeout: Duration, max_bytes: usize) -> Result<Vec<u8>, FailedAttempt> {

@@ -15,6 +15,7 @@ mod rules;
 mod submitted;
 pub mod writes;
 
+use picket_core::time::Clock;
 use crate::raft::machine::Machine;
 use crate::raft::{Host, LogCommand, TypeConfig, EncodedRequest};
 use axum::Router;
@@ -44,9 +45,6 @@ const CALLS_MAX: usize = 1024;
 /// wait.
 const WATCHES_MAX: usize = 512;
 
-/// Returns the timestamp to propose. The caller injects it, so that a simulation can use its own
-/// clock.
-pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// State shared by all routes of a node.
 pub struct Node<C: Host = TypeConfig> {

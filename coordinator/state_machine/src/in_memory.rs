@@ -1,5 +1,6 @@
 //! The `Coordinator` port in one process: the same state machine, without Raft, disk or network.
 
+use picket_core::time::Clock;
 use crate::apply::apply;
 use crate::level::RuleLevel;
 use crate::permitted::{sign_answer, watch_page};
@@ -12,8 +13,6 @@ use picket_core::ports::{Coordinator, PortError, PortResult};
 use picket_core::time::Timestamp;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Returns the current time of a run.
-pub type RunClock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// Maximum number of changes per watch page.
 const PAGE_MAX: usize = 256;
@@ -21,7 +20,7 @@ const PAGE_MAX: usize = 256;
 struct Shared {
     state: Mutex<State>,
     key: SigningKey,
-    clock: RunClock,
+    clock: Clock,
 }
 
 /// A coordinator with a single node that keeps its state only in memory. For tests and `eval
@@ -35,7 +34,7 @@ impl InMemoryCoordinator {
     /// Creates a coordinator with an empty ledger. The first tick sets its clock, so that the first
     /// facts refer to a real time.
     #[must_use]
-    pub fn new(settings: Settings, signing_key: SigningKey, clock: RunClock) -> Self {
+    pub fn new(settings: Settings, signing_key: SigningKey, clock: Clock) -> Self {
         let made = Self { shared: Arc::new(Shared { state: Mutex::new(State::new(settings)), key: signing_key, clock }) };
         made.tick();
         // No older node or log exists, so the newest rules can apply at once.

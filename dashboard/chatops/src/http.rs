@@ -1,7 +1,7 @@
 //! Posts and reads JSON with a deadline, a size limit for the response, and retries after temporary errors.
 
-use crate::retry::{Backoff, retry_after_ms};
-use crate::secret::Secret;
+use crate::retry::{RetryLimits};
+use picket_core::secret::Secret;
 use picket_core::ports::{PortError, PortResult};
 use reqwest::{RequestBuilder, StatusCode, Url, header};
 use serde_json::Value;
@@ -18,14 +18,13 @@ const EXCERPT_CHARS_MAX: usize = 200;
 #[derive(Clone, Debug)]
 pub struct Http {
     client: reqwest::Client,
-    deadline: Duration,
-    backoff: Backoff,
+    backoff: RetryLimits,
 }
 
 /// A response.
 #[derive(Clone, Debug)]
 pub struct Reply {
-    pub status: StatusCode,
+    pub status: u16,
     /// The requested delay before a retry, in milliseconds.
     pub retry_after_ms: Option<u64>,
     /// The body, or its beginning if it is too long.
@@ -54,12 +53,11 @@ impl Reply {
     /// and all others are final.
     #[must_use]
     pub fn by_status(&self, what: &str) -> Disposition {
-        let why = || format!("{} {}", self.status.as_u16(), self.excerpt());
+        let why = || format!("{} {}", self.status, self.excerpt());
         match self.status {
-            s if s.is_success() => Disposition::Done,
-            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Disposition::Retry(why()),
-            s if s.is_server_error() => Disposition::Retry(why()),
-            StatusCode::NOT_FOUND | StatusCode::GONE => Disposition::Fail(PortError::NotFound { what: format!("{what} ({})", why()) }),
+            200..300 => Disposition::Done,
+            408 | 429 | 500..600 => Disposition::Retry(why()),
+            404 | 410 => Disposition::Fail(PortError::NotFound { what: format!("{what} ({})", why()) }),
             _ => Disposition::Fail(PortError::refused(what, why())),
         }
     }
@@ -71,25 +69,15 @@ impl Http {
     ///
     /// # Errors
     /// `Unavailable` if the TLS client cannot be created.
-    pub fn new(deadline: Duration, backoff: Backoff) -> PortResult<Self> {
-        if rustls::crypto::CryptoProvider::get_default().is_none() {
-            // This fails if another thread has installed a provider first, which is the same one.
-            drop(rustls::crypto::ring::default_provider().install_default());
-        }
-        let client = reqwest::Client::builder()
-            .redirect(reqwest::redirect::Policy::none())
+    pub fn new(deadline: Duration, backoff: RetryLimits) -> PortResult<Self> {
+        let client = picket_http::client()
             .connect_timeout(deadline)
             .timeout(deadline)
             .build()
             .map_err(|e| PortError::Unavailable { what: "the HTTP client".into(), why: e.without_url().to_string() })?;
-        Ok(Self { client, deadline, backoff })
+        Ok(Self { client, backoff })
     }
 
-    /// Returns the deadline of one attempt in milliseconds.
-    #[must_use]
-    pub fn deadline_ms(&self) -> u64 {
-        u64::try_from(self.deadline.as_millis()).unwrap_or(u64::MAX)
-    }
 
     /// Posts a message and retries after temporary errors. `what` names the receiver in errors.
     /// Errors never contain the address, because the address of an incoming webhook is a secret.
@@ -157,37 +145,18 @@ impl Http {
             if error.is_timeout() {
                 PortError::Timeout { what: what.to_owned() }
             } else {
-                PortError::Unavailable { what: what.to_owned(), why: causes(&error.without_url()) }
+                PortError::Unavailable { what: what.to_owned(), why: picket_http::describe(error) }
             }
         };
         if let Some(token) = bearer {
             request = request.bearer_auth(token.expose());
         }
-        let mut response = request.send().await.map_err(failed)?;
-        let status = response.status();
-        let retry_after_ms = retry_after_ms(response.headers().get(header::RETRY_AFTER).and_then(|v| v.to_str().ok()));
-        let mut read = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(failed)? {
-            let room = bytes_max - read.len();
-            read.extend_from_slice(&chunk[..chunk.len().min(room)]);
-            if chunk.len() >= room {
-                break;
-            }
-        }
-        Ok(Reply { status, retry_after_ms, body: read })
+        let response = picket_http::send(request, bytes_max).await.map_err(failed)?;
+        let retry_after_ms = response.retry_after().map(|delay| delay.as_millis() as u64);
+        Ok(Reply { status: response.status, retry_after_ms, body: response.body })
     }
 }
 
-/// Formats an error with its causes. "error sending request" alone is not useful.
-fn causes(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut next = error.source();
-    while let Some(cause) = next {
-        text = format!("{text}: {cause}");
-        next = cause.source();
-    }
-    text
-}
 
 /// Validates an address that secrets and messages are sent to: https without user and password.
 /// Plain http is allowed only for loopback addresses (tests, or a local relay).
@@ -203,7 +172,7 @@ pub fn parse_secure_url(text: &str) -> Result<Url, String> {
     if !url.username().is_empty() || url.password().is_some() {
         return Err("must not contain a user or password".to_owned());
     }
-    let is_loopback = matches!(url.host_str(), Some("127.0.0.1" | "localhost" | "[::1]"));
+    let is_loopback = picket_http::is_loopback(&url);
     match url.scheme() {
         "https" if url.host_str().is_some() => Ok(url),
         "http" if is_loopback => Ok(url),

@@ -29,12 +29,10 @@ pub mod teams;
 pub mod text;
 pub mod words;
 
+use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
-/// Returns the current time of either the run clock, which the coordinator's deadlines use, or the wall clock. The documentation of
-/// each use names the clock.
-pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// Returns the wall clock in milliseconds since the Unix epoch, which Slack's timestamps use.
 #[must_use]

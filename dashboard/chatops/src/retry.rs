@@ -1,8 +1,11 @@
-//! Computes the delays between attempts.
+//! Limits the number of attempts and the delays between them.
+
+use picket_core::retry::Backoff;
+use std::time::Duration;
 
 /// Exponential back-off with jitter and a limited number of attempts.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub struct Backoff {
+pub struct RetryLimits {
     /// The first delay, in milliseconds.
     pub base_ms: u64,
     /// Upper limit for a delay, unless the receiver requests a longer one.
@@ -14,7 +17,7 @@ pub struct Backoff {
 /// If the receiver requests a longer delay than this, the call fails and its caller decides.
 const RETRY_AFTER_MAX_MS: u64 = 60_000;
 
-impl Backoff {
+impl RetryLimits {
     /// Returns the delay after `tried` failed attempts (at least 1), in milliseconds. Returns
     /// `None` after the last attempt, or if the receiver requests more than a minute. `requested_ms`
     /// is the requested delay (`Retry-After`); the result is never shorter. `draw` is a random
@@ -24,27 +27,17 @@ impl Backoff {
         if tried >= self.attempts || requested_ms.is_some_and(|asked| asked > RETRY_AFTER_MAX_MS) {
             return None;
         }
-        let draw = if draw.is_finite() { draw.clamp(0.0, 1.0) } else { 1.0 };
-        let step = self.base_ms.saturating_mul(1 << tried.saturating_sub(1).min(20)).min(self.cap_ms);
-        let half = step / 2;
-        let jitter = (half as f64 * draw) as u64;
-        // Add jitter to a requested delay, because many clients may receive the same value.
-        Some(requested_ms.map_or(step - half + jitter, |asked| asked.saturating_add(jitter)))
+        let backoff = Backoff { first_ms: self.base_ms, max_ms: self.cap_ms };
+        Some(backoff.delay_after(tried, requested_ms.map(Duration::from_millis), draw).as_millis() as u64)
     }
 }
 
-/// Parses `Retry-After` (RFC 9110, 10.2.3) in seconds. Dates are ignored, because neither Slack
-/// nor PagerDuty sends them.
-#[must_use]
-pub fn retry_after_ms(header: Option<&str>) -> Option<u64> {
-    header?.trim().parse::<u32>().ok().map(|s| u64::from(s) * 1000)
-}
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const BACKOFF: Backoff = Backoff { base_ms: 200, cap_ms: 1000, attempts: 5 };
+    const BACKOFF: RetryLimits = RetryLimits { base_ms: 200, cap_ms: 1000, attempts: 5 };
 
     #[test]
     fn waits_grow_to_the_cap_and_end() {
@@ -58,6 +51,5 @@ mod tests {
     fn honours_retry_after_up_to_a_minute() {
         assert!(BACKOFF.wait_ms(1, Some(30_000), 0.0).unwrap() >= 30_000);
         assert_eq!(BACKOFF.wait_ms(1, Some(61_000), 0.0), None);
-        assert_eq!([retry_after_ms(Some("7")), retry_after_ms(Some("x")), retry_after_ms(None)], [Some(7000), None, None]);
     }
 }

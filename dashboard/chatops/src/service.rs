@@ -1,6 +1,7 @@
 //! Creates and runs the configured channels, the follower, and the server for button presses.
 
-use crate::Clock;
+use crate::secret::read_secret;
+use picket_core::time::Clock;
 use crate::answers::alertmanager::Alertmanager;
 use crate::answers::answerer::{Answerer, Pace};
 use crate::answers::answer_log::AnswerLog;
@@ -21,8 +22,8 @@ use crate::bridge::worker::{Pauses, Worker};
 use crate::dashboard_link::Dashboard;
 use crate::http::Http;
 use crate::pagerduty::delivery::PagerDutyDelivery;
-use crate::retry::Backoff;
-use crate::secret::Secret;
+use crate::retry::RetryLimits;
+use picket_core::secret::Secret;
 use crate::settings::{ChatOpsSettings, SlackSettings};
 use crate::slack::press_log::PressLog;
 use crate::slack::button::ButtonKey;
@@ -48,13 +49,13 @@ use tokio::task::JoinSet;
 /// Deadline of one attempt to post a message.
 const POST_DEADLINE: Duration = Duration::from_secs(5);
 /// Retries within one call.
-const POST_BACKOFF: Backoff = Backoff { base_ms: 500, cap_ms: 4000, attempts: 4 };
+const POST_BACKOFF: RetryLimits = RetryLimits { base_ms: 500, cap_ms: 4000, attempts: 4 };
 /// Maximum number of button presses in progress.
 const PRESSES_MAX: u32 = 64;
 /// How long a shutdown waits for button presses in progress.
 const END_DEADLINE: Duration = Duration::from_secs(20);
 /// Pauses after failed attempts to follow the ledger.
-const FOLLOW_BACKOFF: Backoff = Backoff { base_ms: 500, cap_ms: 10_000, attempts: u32::MAX };
+const FOLLOW_BACKOFF: RetryLimits = RetryLimits { base_ms: 500, cap_ms: 10_000, attempts: u32::MAX };
 
 /// The chat and paging service, ready to run.
 pub struct ChatOps<A> {
@@ -164,7 +165,7 @@ impl<A: Approver> ChatOps<A> {
             chat.add(TeamsDelivery::new(http.clone(), &settings.teams.webhook, dashboard.clone(), clocks.run.clone())?);
         }
         if !settings.pagerduty.routing_key_file.is_empty() {
-            let key = Secret::read(Path::new(&settings.pagerduty.routing_key_file))?;
+            let key = read_secret(Path::new(&settings.pagerduty.routing_key_file))?;
             chat.add(PagerDutyDelivery::new(http, &settings.pagerduty.url, key, dashboard, clocks.wall)?);
         }
         if let Some((client, _)) = chat.answers.slack.as_ref().filter(|_| !settings.answers.thread_in.is_empty()) {
@@ -243,7 +244,7 @@ impl<A: Approver> ChatOps<A> {
             let origin = ResponseOrigin::new(&slack.response_origin)
                 .map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
             let handler = PressHandler {
-                signing: Secret::read(Path::new(&slack.signing_secret_file))?,
+                signing: read_secret(Path::new(&slack.signing_secret_file))?,
                 key: seal,
                 directory: slack.directory(),
                 approver,

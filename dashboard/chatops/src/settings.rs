@@ -4,7 +4,7 @@ use crate::answers::settings::{AnswerSettings, server_url};
 use crate::dashboard_link::Dashboard;
 use crate::http::parse_secure_url;
 use crate::people::{Directory, PersonName, Role, SlackUser};
-use crate::secret::Secret;
+use picket_core::secret::Secret;
 use picket_core::config::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -71,28 +71,7 @@ pub fn span(ms: i64) -> String {
     }
 }
 
-/// Converts days since 1970-01-01 to year, month and day in the proleptic Gregorian calendar (400
-/// years have 146,097 days).
-fn date(days: i64) -> (i64, i64, i64) {
-    // Count from 1 March of year 0, so that a leap day is the last day of its year.
-    let days = days + 719_468;
-    let (cycle, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let in_month = day - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    (year + cycle * 400 + i64::from(month <= 2), month, in_month)
-}
 
-/// Formats a time as `2026-07-01T10:15:00Z` (RFC 3339).
-#[must_use]
-pub fn rfc3339(at: Timestamp) -> String {
-    let s = at.0.div_euclid(1000);
-    let (year, month, day) = date(s.div_euclid(86_400));
-    let in_day = s.rem_euclid(86_400);
-    format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", in_day / 3600, in_day % 3600 / 60, in_day % 60)
-}
 
 /// Formats a time as `10:15:00 UTC`.
 #[must_use]
@@ -115,11 +94,11 @@ mod tests {
             (4_107_542_400, "2100-03-01T00:00:00Z"),
             (-1, "1969-12-31T23:59:59Z"),
         ] {
-            assert_eq!(rfc3339(Timestamp(s * 1000)), text);
+            assert_eq!(Timestamp(s * 1000).to_rfc3339(), text);
         }
         assert_eq!(time_of_day(Timestamp(45_296_000)), "12:34:56 UTC");
         // Extreme values must not cause a panic.
-        let (_, _) = (rfc3339(Timestamp(i64::MAX)), rfc3339(Timestamp(i64::MIN)));
+        let (_, _) = (Timestamp(i64::MAX).to_rfc3339(), Timestamp(i64::MIN).to_rfc3339());
     }
 
     #[test]

@@ -93,7 +93,7 @@ impl Feed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Clock;
+    use picket_core::time::Clock;
 
     fn at(now_ms: i64) -> Snapshot {
         Snapshot { clock: Clock { now_ms, ..Clock::default() }, ..Snapshot::default() }

@@ -20,7 +20,8 @@ pub mod words;
 
 use feed::Feed;
 use guard::Hosts;
-use listen::{Poller, RunClock};
+use picket_core::time::Clock;
+use listen::{Poller, };
 use outage::LastResponse;
 use picket_core::parts::PartsView;
 use picket_core::phase::GateRule;
@@ -136,7 +137,7 @@ impl Dashboard {
         reader: Arc<C>,
         human: Arc<H>,
         bus: Arc<B>,
-        clock: RunClock,
+        clock: Clock,
         shutdown: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), DashboardError>
     where
@@ -179,7 +180,7 @@ pub async fn serve<C, H, B>(
     reader: Arc<C>,
     human: Arc<H>,
     bus: Arc<B>,
-    clock: RunClock,
+    clock: Clock,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), DashboardError>
 where

@@ -1,5 +1,6 @@
 //! Polls the coordinator and the bus a few times a second and publishes a new snapshot.
 
+use picket_core::time::Clock;
 use crate::feed::Feed;
 use crate::outage::LastResponse;
 use crate::project::{self, PolledState, ViewSettings};
@@ -23,8 +24,6 @@ const UNATTRIBUTED: &str = "unattributed.";
 /// A call that takes longer counts as unanswered.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);
 
-/// Returns the time of the run clock.
-pub type RunClock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// Polls one coordinator and one bus.
 pub struct Poller<C, B> {
@@ -32,7 +31,7 @@ pub struct Poller<C, B> {
     pub coordinator: Arc<C>,
     /// Where agents publish incidents and observers publish freshness.
     pub bus: Arc<B>,
-    pub clock: RunClock,
+    pub clock: Clock,
     /// Settings that do not change while the server runs.
     pub settings: ViewSettings,
     /// Where to publish snapshots.

@@ -1,8 +1,9 @@
 //! Computes the page's snapshot from what the coordinator and the bus answered. Pure functions.
 
 use crate::outage::{self, LastResponse};
+use picket_core::time::Clock;
 use crate::wire::{
-    Agent, Clock, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount, Lease, Safety, Snapshot, Stop, Tone,
+    Agent, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount, Lease, Safety, Snapshot, Stop, Tone,
     Unattributed,
 };
 use crate::{entry_view, incident_view, words};

@@ -1,7 +1,6 @@
 //! Converts services to Kubernetes objects, and reads the relevant fields of these objects.
 
-use crate::quantity;
-use crate::rfc3339;
+use picket_core::quantity;
 use crate::store::{ObjectKey, hash_text};
 use crate::topology::{Controller, ServiceSpec};
 use picket_core::time::Timestamp;
@@ -174,7 +173,7 @@ pub fn secret(spec: &ServiceSpec, certificate_base64: &str, key_base64: &str, no
                 "cert-manager.io/certificate-name": spec.name,
                 "cert-manager.io/issuer-name": "internal-ca",
                 "cert-manager.io/common-name": common_name(spec),
-                NOT_AFTER: rfc3339::format(not_after),
+                NOT_AFTER: not_after.to_rfc3339(),
             },
         },
         "type": "kubernetes.io/tls",
@@ -224,15 +223,15 @@ impl DeploymentView {
         if max_unavailable == 0 && max_surge == 0 {
             max_unavailable = 1;
         }
-        let limit = quantity::of_json(resources["limits"].get("memory"));
+        let limit = quantity::of(&resources["limits"]["memory"]);
         Self {
             replicas,
             template_hash: template_hash(&spec["template"]),
             image: container["image"].as_str().unwrap_or_default().to_owned(),
             memory_limit_bytes: limit,
-            memory_request_bytes: quantity::of_json(resources["requests"].get("memory")).or(limit).unwrap_or(0.0),
-            cpu_request: quantity::of_json(resources["requests"].get("cpu")).unwrap_or(0.0),
-            cpu_limit: quantity::of_json(resources["limits"].get("cpu")),
+            memory_request_bytes: quantity::of(&resources["requests"]["memory"]).or(limit).unwrap_or(0.0),
+            cpu_request: quantity::of(&resources["requests"]["cpu"]).unwrap_or(0.0),
+            cpu_limit: quantity::of(&resources["limits"]["cpu"]),
             max_unavailable,
             max_surge,
         }

@@ -1,5 +1,6 @@
 //! Runs a simulated cluster as a process. It follows the run clock, sends telemetry, writes the ground truth file, and serves the Kubernetes API and a control API.
 
+use picket_core::time::Clock;
 use crate::cluster::SimCluster;
 use crate::faults::FaultPlan;
 use crate::kubernetes_api::{self, ApiTokens};
@@ -31,7 +32,7 @@ pub struct SimConfig {
     pub cluster: String,
     pub seed: u64,
     /// The run clock (event time).
-    pub clock: Arc<dyn Fn() -> Timestamp + Send + Sync>,
+    pub clock: Clock,
     /// Event time at which the run starts.
     pub start: Timestamp,
     /// The gateway's OTLP/HTTP endpoint.

@@ -1,6 +1,5 @@
 //! Stores the objects of a simulated cluster as Kubernetes JSON. Like an API server, it has optimistic concurrency, one version counter and a bounded change log for watches.
 
-use crate::rfc3339;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
@@ -171,7 +170,7 @@ impl ObjectStore {
         let uid = self.uid();
         let metadata = metadata_of(&mut object)?;
         metadata.insert("uid".into(), json!(uid));
-        metadata.insert("creationTimestamp".into(), json!(rfc3339::format(self.now)));
+        metadata.insert("creationTimestamp".into(), json!(self.now.to_rfc3339()));
         set_generation(metadata, &key.kind, 1);
         metadata.insert("resourceVersion".into(), json!(self.revision.to_string()));
         Ok(object)

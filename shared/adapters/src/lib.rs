@@ -1,6 +1,5 @@
 //! Implementations of the ports of `picket_core`, with one module per external system.
 
-pub mod calendar;
 pub mod clock;
 pub mod conformance;
 pub mod etcd;

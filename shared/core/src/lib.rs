@@ -51,6 +51,8 @@ pub mod scope;
 pub mod severity;
 pub mod signal;
 pub mod time;
+pub mod secret;
+pub mod retry;
 pub mod pages;
 pub mod topics;
 pub mod token_vectors;

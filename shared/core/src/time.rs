@@ -1,8 +1,14 @@
 //! Points in time. Durations are plain integers whose names end in `_ms` or `_s`.
 
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
+use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// Returns the current time. Tests and simulations supply their own.
+pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// A point in time: milliseconds since the Unix epoch.
 ///
@@ -24,15 +30,59 @@ impl Timestamp {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// Returns the seconds since the Unix epoch.
+    /// Parses RFC 3339, or a date and time without an offset, which is read as UTC. Drops digits below a millisecond.
     #[must_use]
-    pub fn as_s(self) -> f64 {
-        self.0 as f64 / 1000.0
+    pub fn parse(text: &str) -> Option<Self> {
+        let pieces = Pieces::parse(text.trim()).ok()?;
+        let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC);
+        let time = offset.to_timestamp(pieces.date().to_datetime(pieces.time()?)).ok()?;
+        Some(Self(time.as_millisecond()))
+    }
+
+    /// Formats the time with whole seconds, as in `2026-07-01T10:15:00Z`. Saturates at the years -9999 and 9999.
+    #[must_use]
+    pub fn to_rfc3339(self) -> String {
+        let limit = if self.0 < 0 { jiff::Timestamp::MIN } else { jiff::Timestamp::MAX };
+        jiff::Timestamp::from_second(self.0.div_euclid(1000)).unwrap_or(limit).to_string()
     }
 }
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:03}", self.0.div_euclid(1000), self.0.rem_euclid(1000))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formats_whole_seconds() {
+        assert_eq!(Timestamp(951_827_696_999).to_rfc3339(), "2000-02-29T12:34:56Z");
+        assert!(Timestamp(i64::MAX).to_rfc3339().starts_with("9999-"));
+    }
+
+    #[test]
+    fn parses_both_formats() {
+        for (text, at) in [
+            ("1970-01-01 00:00:00", 0),
+            ("2015-09-01 13:45:00", 1_441_115_100_000),
+            ("2015-09-01 13:45", 1_441_115_100_000),
+            ("2024-02-29T12:00:00Z", 1_709_208_000_000),
+            ("2024-02-29T12:00:00.123456789Z", 1_709_208_000_123),
+            ("2024-02-29T13:30:00.5+01:30", 1_709_208_000_500),
+            ("2024-02-29T07:00:00-05:00", 1_709_208_000_000),
+        ] {
+            assert_eq!(Timestamp::parse(text), Some(Timestamp(at)), "{text}");
+        }
+    }
+
+    #[test]
+    fn rejects_invalid_timestamps() {
+        for text in ["", "now", "2023-02-30 00:00:00", "2024-13-01 00:00:00", "2024-01-01 25:00:00", "2024-01-01", "2024-01-01T00:00:00+1", "é024-01-01 00:00:00"]
+        {
+            assert_eq!(Timestamp::parse(text), None, "{text}");
+        }
     }
 }

@@ -8,7 +8,7 @@ use crate::migrations::NEWEST;
 use crate::port::{DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus};
 use crate::question::{Answer, Question, page};
 use crate::shadow::ShadowedAct;
-use crate::sqlite::Clock;
+use picket_core::time::Clock;
 use picket_core::ids::Principal;
 use picket_core::ledger::EntryState;
 use picket_core::ports::{PortError, PortResult};

@@ -1,5 +1,6 @@
 //! The SQLite implementation of the store. It is the default, for a mesh whose dashboard has a disk.
 
+use picket_core::time::Clock;
 use crate::decision::Batch;
 use crate::documents::SqlBackend;
 use crate::migrations::{self, NEWEST, VERSIONS};
@@ -24,8 +25,6 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// would temporarily need the same space again.
 const SETTINGS: &str = "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;";
 
-/// Returns the current time. The store records it for each migration.
-pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// A connection that is opened at first use, and reopened after an error.
 type Slot = Arc<Mutex<Option<Connection>>>;

@@ -2,8 +2,7 @@
 
 use super::settings::{SilenceSettings, endpoint_url, server_url};
 use crate::http::{Http, Reply};
-use crate::secret::Secret;
-use crate::words::rfc3339;
+use picket_core::secret::Secret;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use picket_token_file::TokenFile;
@@ -72,7 +71,7 @@ impl Alertmanager {
         let matchers: Vec<Value> = labels.iter().map(|(name, value)| json!({ "name": name, "value": value, "isRegex": false })).collect();
         let until = now.plus_ms(i64::from(self.minutes) * 60_000);
         let silence = json!({
-            "matchers": matchers, "startsAt": rfc3339(now), "endsAt": rfc3339(until), "createdBy": by, "comment": comment,
+            "matchers": matchers, "startsAt": now.to_rfc3339(), "endsAt": until.to_rfc3339(), "createdBy": by, "comment": comment,
         });
         let url = endpoint_url(&self.url, &["api", "v2", "silences"], &[]);
         self.http.post(SERVICE_NAME, &url, self.token().as_ref(), &silence, |reply| reply.by_status(SERVICE_NAME)).await.map(drop)

@@ -3,7 +3,7 @@
 
 use super::finding::Finding;
 use super::answer_log::AnswerLog;
-use crate::retry::Backoff;
+use crate::retry::RetryLimits;
 use picket_core::ids::IncidentId;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, PortError, PortResult};
@@ -29,13 +29,13 @@ pub struct Pace {
     /// How long a diagnosis must stay unchanged before it is sent. The first diagnosis is often replaced by a better one.
     pub settle: Duration,
     /// Delays after failures. After the last attempt, the answer is dropped.
-    pub failures: Backoff,
+    pub failures: RetryLimits,
 }
 
 impl Default for Pace {
     fn default() -> Self {
         // About twenty minutes in total.
-        let failures = Backoff { base_ms: 2000, cap_ms: 60_000, attempts: 25 };
+        let failures = RetryLimits { base_ms: 2000, cap_ms: 60_000, attempts: 25 };
         Self { poll_interval: Duration::from_secs(2), settle: Duration::from_secs(10), failures }
     }
 }

@@ -4,7 +4,7 @@ use super::answerer::Answer;
 use super::finding::Finding;
 use super::settings::{GrafanaSettings, endpoint_url, server_url};
 use crate::http::Http;
-use crate::secret::Secret;
+use picket_core::secret::Secret;
 use crate::text::escaped;
 use picket_core::action::Digest;
 use picket_core::ports::{PortError, PortResult};

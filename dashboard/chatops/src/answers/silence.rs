@@ -4,7 +4,7 @@ use super::alertmanager::{Alertmanager, Labels};
 use super::answerer::Answer;
 use super::finding::Finding;
 use super::answer_log::{read, write};
-use crate::Clock;
+use picket_core::time::Clock;
 use crate::dashboard_link::Dashboard;
 use crate::slack::button::{ButtonKey, Question};
 use crate::slack::client::SlackClient;

@@ -3,7 +3,7 @@
 //! the key of a person's certificate.
 
 use super::silence::{Silences, publish};
-use crate::Clock;
+use picket_core::time::Clock;
 use picket_core::action::Digest;
 use picket_core::ids::{IncidentId, Principal};
 use picket_core::ports::{Bus, PortError, PortResult};

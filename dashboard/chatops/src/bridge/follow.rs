@@ -4,7 +4,7 @@ use super::entry_cache::EntryCache;
 use super::queue::ChannelQueue;
 use super::pending::{Item, Subject};
 use super::sent_log::Store;
-use crate::Clock;
+use picket_core::time::Clock;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;

@@ -5,8 +5,8 @@ use super::decide::{Outgoing, MessageKind};
 use super::queue::{Deliver, ChannelQueue};
 use super::pending::{Item, Subject};
 use super::sent_log::Store;
-use crate::Clock;
-use crate::retry::Backoff;
+use picket_core::time::Clock;
+use crate::retry::RetryLimits;
 use picket_core::ports::{PortError, PortResult};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,14 +31,14 @@ pub struct Worker<D> {
 #[derive(Copy, Clone, Debug)]
 pub struct Pauses {
     /// Back-off while the channel is down.
-    pub down: Backoff,
+    pub down: RetryLimits,
     /// Pause before a question that the channel refused is sent again.
     pub refused: Duration,
 }
 
 impl Default for Pauses {
     fn default() -> Self {
-        Self { down: Backoff { base_ms: 1000, cap_ms: 30_000, attempts: u32::MAX }, refused: Duration::from_secs(60) }
+        Self { down: RetryLimits { base_ms: 1000, cap_ms: 30_000, attempts: u32::MAX }, refused: Duration::from_secs(60) }
     }
 }
 

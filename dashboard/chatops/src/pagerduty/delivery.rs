@@ -1,12 +1,12 @@
 //! Opens and closes alerts in PagerDuty.
 
 use super::event;
-use crate::Clock;
+use picket_core::time::Clock;
 use crate::bridge::decide::{Channel, MessageKind};
 use crate::bridge::queue::{Deliver, Subject};
 use crate::dashboard_link::Dashboard;
 use crate::http::{Http, parse_secure_url};
-use crate::secret::Secret;
+use picket_core::secret::Secret;
 use crate::slack::client::PostRef;
 use picket_core::ports::{PortError, PortResult};
 use reqwest::Url;

@@ -4,7 +4,7 @@ use crate::bridge::decide::MessageKind;
 use crate::bridge::parts::PartUpdate;
 use crate::bridge::problems::ProblemUpdate;
 use crate::dashboard_link::Dashboard;
-use crate::secret::Secret;
+use picket_core::secret::Secret;
 use crate::summary::{Summary, describe_action};
 use crate::text::clean;
 use crate::words;
@@ -57,7 +57,7 @@ pub fn trigger(routing_key: &Secret, entry: &LedgerEntry, dashboard: &Dashboard,
             "summary": clean(&summary.title, SUMMARY_MAX),
             "source": clean(service.cluster.as_str(), 120),
             "severity": severity(entry.severity),
-            "timestamp": words::rfc3339(now),
+            "timestamp": now.to_rfc3339(),
             "component": clean(&service.name, 120),
             "group": clean(&service.namespace, 120),
             "class": entry.proposal.cause.as_str(),
@@ -77,7 +77,7 @@ pub fn trigger_part(routing_key: &Secret, update: &PartUpdate, dashboard: &Dashb
     let payload = json!({
         "source": "picket",
         "severity": severity(Severity::Two),
-        "timestamp": words::rfc3339(now),
+        "timestamp": now.to_rfc3339(),
         "component": clean(&update.state.part.to_string(), 120),
         "class": "silent_part",
     });
@@ -92,7 +92,7 @@ pub fn trigger_problem(routing_key: &Secret, update: &ProblemUpdate, dashboard: 
     let payload = json!({
         "source": clean(workload.cluster.as_str(), 120),
         "severity": severity(update.problem.severity),
-        "timestamp": words::rfc3339(now),
+        "timestamp": now.to_rfc3339(),
         "component": clean(&workload.name, 120),
         "group": clean(&workload.namespace, 120),
         "class": "broken_workload",

@@ -1,6 +1,6 @@
 //! The bot token, either fixed or read from a file that may change.
 
-use crate::secret::Secret;
+use picket_core::secret::Secret;
 use picket_token_file::TokenFile;
 use std::sync::Arc;
 

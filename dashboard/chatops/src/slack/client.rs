@@ -6,7 +6,7 @@ use super::bot_token::BotToken;
 use super::message::Message;
 use super::response_url::ResponseUrl;
 use crate::http::{Http, Disposition, Reply, parse_secure_url};
-use crate::secret::Secret;
+use picket_core::secret::Secret;
 use picket_core::ports::{PortError, PortResult};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};

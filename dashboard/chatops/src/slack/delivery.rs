@@ -3,7 +3,7 @@
 use super::button::ButtonKey;
 use super::client::{PostRef, SlackClient};
 use super::message::{self, MessageContext};
-use crate::Clock;
+use picket_core::time::Clock;
 use crate::bridge::decide::{Channel, MessageKind};
 use crate::bridge::queue::{Deliver, Subject};
 use crate::dashboard_link::Dashboard;

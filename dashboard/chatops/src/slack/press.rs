@@ -5,15 +5,15 @@ use super::button::{ButtonKey, Verb};
 use super::client::SlackClient;
 use super::interaction::{AllowedSource, Press, UnverifiedPress};
 use super::message::{self, MessageContext};
-use crate::Clock;
+use picket_core::time::Clock;
 use crate::answers::silence::Silences;
 use crate::approver::Approver;
 use crate::bridge::entry_cache::EntryCache;
 use crate::bridge::decide::MessageKind;
 use crate::dashboard_link::Dashboard;
 use crate::people::{ApproverName, Directory};
-use crate::retry::Backoff;
-use crate::secret::Secret;
+use crate::retry::RetryLimits;
+use picket_core::secret::Secret;
 use crate::summary;
 use picket_core::coordination::{Answer, Decision};
 use picket_core::ledger::EntryState;
@@ -46,7 +46,7 @@ pub struct PressHandler<A> {
     /// Deadline of one call to the coordinator.
     pub approve_deadline: Duration,
     /// Retries of the call to the coordinator, all with the same request id.
-    pub backoff: Backoff,
+    pub backoff: RetryLimits,
     /// The questions answered so far.
     pub answered: Mutex<PressLog>,
     /// Limits the number of presses in progress.
@@ -86,7 +86,7 @@ impl PressLimiter {
 /// Default deadline of one call to the coordinator.
 pub const APPROVE_DEADLINE: Duration = Duration::from_secs(10);
 /// Default retries of the call to the coordinator.
-pub const APPROVE_BACKOFF: Backoff = Backoff { base_ms: 500, cap_ms: 5000, attempts: 4 };
+pub const APPROVE_BACKOFF: RetryLimits = RetryLimits { base_ms: 500, cap_ms: 5000, attempts: 4 };
 
 /// The result of a button press.
 #[derive(Clone, Debug, PartialEq)]

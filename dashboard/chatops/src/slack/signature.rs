@@ -1,7 +1,7 @@
 //! Verifies that a request comes from Slack: HMAC-SHA256 of `v0:{timestamp}:{body}` with the app's
 //! signing secret (Slack, "Verifying requests from Slack").
 
-use crate::secret::Secret;
+use picket_core::secret::Secret;
 use ring::hmac;
 
 /// Maximum size of a body. An interaction contains the whole message with the button, about 20 KiB.

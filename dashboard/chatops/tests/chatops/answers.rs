@@ -12,8 +12,8 @@ use picket_chatops::answers::silence::{Proposal, SilenceProposals, Silences};
 use picket_chatops::answers::silence_requests::{SilenceRequest, SilenceRequests};
 use picket_chatops::answers::thread::ThreadReplies;
 use picket_chatops::dashboard_link::Dashboard;
-use picket_chatops::retry::Backoff;
-use picket_chatops::secret::Secret;
+use picket_chatops::retry::RetryLimits;
+use picket_core::secret::Secret;
 use picket_chatops::slack::client::{SlackClient, Transport};
 use picket_chatops::wall_clock;
 use picket_core::action::Digest;
@@ -109,7 +109,7 @@ async fn annotates_once_despite_failures_and_restarts() {
     let pace = Pace {
         poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
-        failures: Backoff { base_ms: 10, cap_ms: 20, attempts: 100 },
+        failures: RetryLimits { base_ms: 10, cap_ms: 20, attempts: 100 },
     };
     let start = || {
         let answer_log = Arc::new(AnswerLog::open(folder.path().join("answered.json")).unwrap());

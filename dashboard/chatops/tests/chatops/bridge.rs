@@ -12,8 +12,8 @@ use picket_chatops::bridge::follow::Follower;
 use picket_chatops::bridge::queue::{Deliver, ChannelQueue, Subject};
 use picket_chatops::bridge::sent_log::Store;
 use picket_chatops::bridge::worker::{Pauses, Worker};
-use picket_chatops::retry::Backoff;
-use picket_chatops::secret::Secret;
+use picket_chatops::retry::RetryLimits;
+use picket_core::secret::Secret;
 use picket_chatops::service::{ChatOps, Clocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::client::PostRef;
@@ -273,7 +273,7 @@ impl Fixture {
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
         };
         let follower = Follower::new(ledger.clone(), Arc::default(), store.clone(), vec![queue.clone()], clock.clone()).with_watch_ms(20);
-        let pauses = Pauses { down: Backoff { base_ms: 5, cap_ms: 20, attempts: u32::MAX }, refused: Duration::from_millis(10) };
+        let pauses = Pauses { down: RetryLimits { base_ms: 5, cap_ms: 20, attempts: u32::MAX }, refused: Duration::from_millis(10) };
         let parts = Arc::new(Store::open(folder.path().join("parts.json")).unwrap());
         let worker = Worker { deliver: channel.clone(), queue: queue.clone(), store, parts, clock, pauses };
         let worker = tokio::spawn(worker.run());

@@ -9,8 +9,8 @@ use picket_chatops::bridge::queue::{Deliver as _, Subject};
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::http::Http;
 use picket_chatops::pagerduty::delivery::PagerDutyDelivery;
-use picket_chatops::retry::Backoff;
-use picket_chatops::secret::Secret;
+use picket_chatops::retry::RetryLimits;
+use picket_core::secret::Secret;
 use picket_chatops::slack::button::ButtonKey;
 use picket_chatops::slack::client::{PostRef, SlackClient, Transport};
 use picket_chatops::slack::delivery::SlackDelivery;
@@ -217,7 +217,7 @@ async fn does_not_follow_redirects() {
 async fn connection_error_hides_url() {
     // A free port, so nothing is listening on it.
     let port = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
-    let http = Http::new(Duration::from_secs(5), Backoff { base_ms: 1, cap_ms: 1, attempts: 2 }).unwrap();
+    let http = Http::new(Duration::from_secs(5), RetryLimits { base_ms: 1, cap_ms: 1, attempts: 2 }).unwrap();
     let webhook = Secret::new(format!("http://127.0.0.1:{port}/services/secret-part"));
     let teams = TeamsDelivery::new(http, &webhook, dashboard(), clock()).unwrap();
     let error = teams.send(MessageKind::Ask, &question(), 4, None).await.unwrap_err();

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use picket_chatops::http::Http;
-use picket_chatops::retry::Backoff;
+use picket_chatops::retry::RetryLimits;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -143,7 +143,7 @@ fn default_response(path: &str, count: usize) -> ScriptedResponse {
 
 /// Creates a client with short pauses between attempts.
 pub fn quick_http() -> Http {
-    Http::new(Duration::from_secs(5), Backoff { base_ms: 10, cap_ms: 40, attempts: 3 }).unwrap()
+    Http::new(Duration::from_secs(5), RetryLimits { base_ms: 10, cap_ms: 40, attempts: 3 }).unwrap()
 }
 
 /// Polls until a condition is true.

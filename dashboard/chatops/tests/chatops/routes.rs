@@ -11,8 +11,8 @@ use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::people::{Directory, PersonName, Role, SlackUser};
-use picket_chatops::retry::Backoff;
-use picket_chatops::secret::Secret;
+use picket_chatops::retry::RetryLimits;
+use picket_core::secret::Secret;
 use picket_chatops::slack::press_log::PressLog;
 use picket_chatops::slack::button::ButtonKey;
 use picket_chatops::slack::client::{SlackClient, Transport};
@@ -94,7 +94,7 @@ impl Fixture {
             clock: clock.clone(),
             wall: clock,
             approve_deadline,
-            backoff: Backoff { base_ms: 5, cap_ms: 20, attempts: 3 },
+            backoff: RetryLimits { base_ms: 5, cap_ms: 20, attempts: 3 },
             answered: PressLog::default().into(),
             presses: PressLimiter::new(presses),
             silences: no_silences(),

@@ -4,7 +4,7 @@ use super::bridge::{ROUTING_KEY, Run, SIGNING, TOKEN, settings};
 use super::entries::{START, awaiting_approval};
 use super::ledger::Ledger;
 use super::mock::MockServer;
-use picket_chatops::secret::Secret;
+use picket_core::secret::Secret;
 use picket_chatops::slack::client::Transport;
 use picket_chatops::slack::signature::sign;
 use picket_core::ledger::EntryState;

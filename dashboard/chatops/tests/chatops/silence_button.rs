@@ -9,8 +9,8 @@ use picket_chatops::answers::answerer::Pace;
 use picket_chatops::answers::settings::SilenceSettings;
 use picket_chatops::approver::PerPerson;
 use picket_chatops::people::Role;
-use picket_chatops::retry::Backoff;
-use picket_chatops::secret::Secret;
+use picket_chatops::retry::RetryLimits;
+use picket_core::secret::Secret;
 use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::signature::sign;
@@ -75,7 +75,7 @@ async fn button_silences_alerts() {
     let pace = Pace {
         poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
-        failures: Backoff { base_ms: 10, cap_ms: 50, attempts: 100 },
+        failures: RetryLimits { base_ms: 10, cap_ms: 50, attempts: 100 },
     };
     let chat = chat.answering(AnswerContext { bus: bus.clone(), service_of: Arc::new(service_of), signer_of: Arc::new(reject_signature), pace });
     let running = tokio::spawn(chat.run(ledger.clone(), std::future::pending()));

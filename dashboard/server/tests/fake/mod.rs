@@ -14,7 +14,7 @@ use picket_core::ports::{Bus, Coordinator, Delivery, PortError, PortResult, Subs
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
-use picket_dashboard_server::listen::RunClock;
+use picket_core::time::Clock;
 use picket_dashboard_server::{Dashboard, DashboardConfig};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -257,7 +257,7 @@ pub async fn start() -> Running {
     let dashboard = Dashboard::bind(config).await.unwrap();
     let address = dashboard.address();
     let (stop, stopped) = oneshot::channel::<()>();
-    let clock: RunClock = Arc::new(now);
+    let clock: Clock = Arc::new(now);
     let (reader, human, of_bus) = (coordinator.clone(), coordinator.clone(), bus.clone());
     let task = tokio::spawn(async move {
         dashboard.run(reader, human, of_bus, clock, async move { _ = stopped.await }).await.unwrap();

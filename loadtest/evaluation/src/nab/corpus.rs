@@ -1,6 +1,5 @@
 //! Reads the data set: `data/<category>/<file>.csv` and `labels/combined_windows.json`.
 
-use super::civil;
 use crate::csv::Table;
 use crate::{Dataset, DatasetError};
 use picket_core::time::Timestamp;
@@ -103,7 +102,7 @@ fn rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> {
     };
     let row = |row: usize| {
         let cell = &table.rows[row][at];
-        let time = civil::timestamp(cell.trim()).ok_or_else(|| table.error_at(row, &format!("`{cell}` is not a timestamp")))?;
+        let time = Timestamp::parse(cell.trim()).ok_or_else(|| table.error_at(row, &format!("`{cell}` is not a timestamp")))?;
         Ok((time, table.number(row, value)?))
     };
     let rows: Vec<_> = (1..table.rows.len()).map(row).collect::<Result<_, _>>()?;
@@ -117,7 +116,7 @@ fn rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> {
 /// to the last row before `to`. After a clock was set back, a time occurs twice; the first one
 /// counts, as in the published scorer.
 fn window(rows: &[(Timestamp, f64)], (from, to): &(String, String)) -> Option<Window> {
-    let (from, to) = (civil::timestamp(from)?, civil::timestamp(to)?);
+    let (from, to) = (Timestamp::parse(from)?, Timestamp::parse(to)?);
     let first = rows.iter().position(|(at, _)| *at >= from)?;
     let last = match rows[first..].iter().position(|(at, _)| *at >= to) {
         Some(after) if rows[first + after].0 == to => first + after,

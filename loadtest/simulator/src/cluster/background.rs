@@ -2,7 +2,6 @@
 //! others.
 
 use super::SimCluster;
-use crate::rfc3339;
 use crate::store::{ObjectKey, hash_text};
 use crate::topology::NODES;
 use picket_core::time::Timestamp;
@@ -84,7 +83,7 @@ fn template(name: &str, image: &str) -> Value {
 
 impl BackgroundPod {
     fn object(&self, owner: &Value) -> Value {
-        let (name, started) = (self.workload.1, rfc3339::format(self.since));
+        let (name, started) = (self.workload.1, self.since.to_rfc3339());
         let mut spec = template(name, self.image)["spec"].clone();
         spec["nodeName"] = json!(self.node);
         json!({
@@ -117,7 +116,7 @@ impl BackgroundPod {
 impl SimCluster {
     /// Creates the nodes, the agent on each node, and the `CronJob`s.
     pub(super) fn set_up_background(&mut self) {
-        let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": rfc3339::format(self.now)}]);
+        let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": self.now.to_rfc3339()}]);
         for node in NODES {
             self.create_object(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node, "labels": {}, "annotations": {}}, "spec": {},
                 "status": {"conditions": ready}}));
@@ -218,7 +217,7 @@ impl SimCluster {
                 "ownerReferences": [{"apiVersion": "batch/v1", "kind": "CronJob", "name": plan.name, "uid": uid, "controller": true}],
             },
             "spec": {"parallelism": 1, "completions": 1, "template": template(plan.name, JOB_IMAGE)},
-            "status": {"active": 1, "startTime": rfc3339::format(self.now)},
+            "status": {"active": 1, "startTime": self.now.to_rfc3339()},
         }));
         let pod = BackgroundPod {
             workload: ("CronJob", plan.name),
@@ -238,7 +237,7 @@ impl SimCluster {
     }
 
     fn end_job(&mut self, place: usize) {
-        let (plan, ended) = (&CRON_JOBS[place], rfc3339::format(self.now));
+        let (plan, ended) = (&CRON_JOBS[place], self.now.to_rfc3339());
         let is_own = |pod: &BackgroundPod| pod.job.as_ref().is_some_and(|(_, of)| *of == place);
         let job_key =
             |pod: &BackgroundPod| ObjectKey::new("batch/v1", "Job", pod.namespace, pod.job.as_ref().map_or("", |(name, _)| name.as_str()));

@@ -1,10 +1,9 @@
 //! Simulates the controllers of a Kubernetes cluster for rollouts, containers, volumes, certificates and network policies.
 
+use picket_core::quantity;
 use super::pod::{Phase, Pod, PodEffect};
 use super::{LogLine, SimCluster};
 use crate::objects::{self, DeploymentView, POD_TEMPLATE_HASH, REVISION};
-use crate::quantity;
-use crate::rfc3339;
 use crate::store::ObjectKey;
 use crate::topology::{Controller, NODES};
 use base64::Engine as _;
@@ -412,7 +411,7 @@ impl SimCluster {
             return;
         }
         let key = objects::claim_key(&self.services[at].spec);
-        let Some(wanted) = self.store.get(&key).and_then(|claim| quantity::of_json(claim["spec"]["resources"]["requests"].get("storage")))
+        let Some(wanted) = self.store.get(&key).and_then(|claim| quantity::of(&claim["spec"]["resources"]["requests"]["storage"]))
         else {
             return;
         };
@@ -479,7 +478,7 @@ impl SimCluster {
         if self.store.get(&store_key).is_some() {
             self.store.update(&store_key, |secret| {
                 secret["data"] = json!({"tls.crt": certificate, "tls.key": key});
-                secret["metadata"]["annotations"][objects::NOT_AFTER] = json!(rfc3339::format(not_after));
+                secret["metadata"]["annotations"][objects::NOT_AFTER] = json!(not_after.to_rfc3339());
             });
         } else if let Err(error) = self.store.create(objects::secret(&spec, &certificate, &key, not_after)) {
             tracing::error!(%error, service = spec.name, "cannot create a Secret");

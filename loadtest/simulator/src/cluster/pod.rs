@@ -2,7 +2,6 @@
 
 use crate::cluster::histogram::Histogram;
 use crate::objects::{self, POD_TEMPLATE_HASH, version_of};
-use crate::rfc3339;
 use crate::store::{ObjectKey, hash_text, mix};
 use crate::topology::ServiceSpec;
 use picket_core::time::Timestamp;
@@ -138,7 +137,7 @@ impl Pod {
     pub fn status(&self, spec: &ServiceSpec) -> Value {
         let ready = self.ready();
         let truth = if ready { "True" } else { "False" };
-        let started = rfc3339::format(self.serving_since);
+        let started = self.serving_since.to_rfc3339();
         let state = match self.waiting() {
             Some(reason) => json!({"waiting": {"reason": reason}}),
             None => json!({"running": {"startedAt": started}}),
@@ -146,13 +145,13 @@ impl Pod {
         let last = match self.last_terminated {
             Some(reason) => {
                 let exit_code = if reason == "OOMKilled" { 137 } else { 1 };
-                json!({"terminated": {"reason": reason, "exitCode": exit_code, "finishedAt": self.ended_at.map(rfc3339::format)}})
+                json!({"terminated": {"reason": reason, "exitCode": exit_code, "finishedAt": self.ended_at.map(Timestamp::to_rfc3339)}})
             }
             None => json!({}),
         };
         let mut status = json!({
             "phase": if self.waiting() == Some("ContainerCreating") { "Pending" } else { "Running" },
-            "startTime": rfc3339::format(self.created_at),
+            "startTime": self.created_at.to_rfc3339(),
             "conditions": [
                 {"type": "PodScheduled", "status": "True"},
                 {"type": "ContainersReady", "status": truth, "lastTransitionTime": started},
@@ -174,7 +173,7 @@ impl Pod {
         {
             containers.push(json!({
                 "name": objects::PROXY, "image": objects::PROXY_IMAGE, "imageID": objects::PROXY_IMAGE, "ready": true, "started": true,
-                "restartCount": 0, "state": {"running": {"startedAt": rfc3339::format(self.created_at)}}, "lastState": {},
+                "restartCount": 0, "state": {"running": {"startedAt": self.created_at.to_rfc3339()}}, "lastState": {},
             }));
         }
         if !self.uid.is_empty() {

@@ -80,7 +80,7 @@ impl SimCluster {
         let version = format!("v1.{}.0", self.services[at].next_version);
         self.services[at].next_version += 1;
         let image = format!("registry.local/{}:{version}", spec.name);
-        let (text, now) = (image.clone(), crate::rfc3339::format(self.now));
+        let (text, now) = (image.clone(), self.now.to_rfc3339());
         self.store.update(&objects::deployment_key(&spec), |deployment| {
             deployment["spec"]["template"]["spec"]["containers"][0]["image"] = json!(text);
             deployment["spec"]["template"]["metadata"]["labels"]["app.kubernetes.io/version"] = json!(version);

@@ -5,7 +5,6 @@ use super::k8sattributes::uuid;
 use super::points::{empty, int, map, nanos, resource, scope, text};
 use crate::cluster::{LogLine, SimCluster};
 use crate::objects;
-use crate::rfc3339;
 use crate::store::hash_text;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, KeyValueList, any_value::Value};
 use opentelemetry_proto::tonic::logs::v1 as otlp;
@@ -76,7 +75,7 @@ impl Event {
 
     fn object(&self) -> Vec<KeyValue> {
         let (api_version, kind, name, uid) = &self.about;
-        let at = rfc3339::format(self.at);
+        let at = self.at.to_rfc3339();
         let component = if self.node.is_some() { "kubelet" } else { "deployment-controller" };
         let mut source = vec![text("component", component)];
         source.extend(self.node.map(|node| text("host", node)));

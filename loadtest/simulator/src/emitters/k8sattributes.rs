@@ -4,7 +4,6 @@ use super::Sender;
 use super::measured::{MeasuredContainer, MeasuredPod};
 use super::points::text;
 use crate::objects::version_of;
-use crate::rfc3339;
 use crate::store::{hash_text, mix};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 
@@ -23,7 +22,7 @@ impl Sender<'_> {
             ("k8s.namespace.name", pod.namespace),
             ("k8s.pod.name", pod.name),
             ("k8s.pod.uid", pod.uid),
-            ("k8s.pod.start_time", &rfc3339::format(pod.created_at)),
+            ("k8s.pod.start_time", &pod.created_at.to_rfc3339()),
             ("k8s.node.name", pod.node),
             ("k8s.cluster.uid", &self.cluster_uid()),
             ("service.namespace", pod.namespace),

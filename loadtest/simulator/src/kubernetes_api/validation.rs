@@ -1,8 +1,8 @@
 //! Validates the kinds of objects that Picket changes. A wrong type gives 400, and a wrong value gives 422.
 
+use picket_core::quantity;
 use super::resource::Resource;
 use super::status::Status;
-use crate::quantity;
 use crate::store::{ObjectKey, ObjectStore};
 use serde_json::Value;
 
@@ -113,7 +113,7 @@ fn stateful_set(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<
 }
 
 fn resources(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, at: &str, resources: &Value) -> Result<(), Status> {
-    let amount = |part: &str, name: &str| quantity::of_json(resources[part].get(name));
+    let amount = |part: &str, name: &str| quantity::of(&resources[part][name]);
     for part in ["requests", "limits"] {
         for (name, _) in resources[part].as_object().into_iter().flatten() {
             match amount(part, name) {
@@ -134,7 +134,7 @@ fn resources(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, at: &str, resou
 }
 
 fn claim(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&Value>, new: &Value) -> Result<(), Status> {
-    let size = |claim: &Value| quantity::of_json(claim["spec"]["resources"]["requests"].get("storage"));
+    let size = |claim: &Value| quantity::of(&claim["spec"]["resources"]["requests"]["storage"]);
     let Some(wanted) = size(new) else {
         return invalid("spec.resources.requests.storage", "Required value");
     };

@@ -1,9 +1,9 @@
 //! Findings of a runtime security sensor, in Falco's JSON.
 
+use picket_core::time::Timestamp;
 use crate::cluster::SimCluster;
 use crate::faults::FaultKind;
 use crate::faults::lifecycle::FaultState;
-use crate::rfc3339;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 
@@ -39,7 +39,7 @@ impl SimCluster {
             let which = if first { 0 } else { self.streams.telemetry.random_range(0..FINDINGS.len()) };
             let (rule, priority, process, did) = FINDINGS[which];
             let (spec, pod) = (&self.services[at].spec, &self.services[at].pods[pod]);
-            let time = rfc3339::format_nanos(self.now);
+            let time = falco_time(self.now);
             findings.push(json!({
                 "hostname": pod.node,
                 "output": format!("{time}: {priority} {did} (process={process} container={} k8s.ns={} k8s.pod={})", spec.name, spec.namespace, pod.name),
@@ -60,4 +60,10 @@ impl SimCluster {
         }
         findings
     }
+}
+
+/// Falco prints nanoseconds.
+fn falco_time(at: Timestamp) -> String {
+    let fraction = format!(".{:03}000000Z", at.0.rem_euclid(1000));
+    at.to_rfc3339().replace('Z', &fraction)
 }

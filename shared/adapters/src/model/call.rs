@@ -1,7 +1,7 @@
 //! Sends a request in the provider's format, retries with backoff and parses the response, all within one deadline.
 
 use super::key::ApiKey;
-use super::retry::{ATTEMPTS_MAX, parse_retry_after, backoff};
+use picket_core::retry::Backoff;
 use super::{anthropic, openai};
 use picket_core::config::ReasonerProvider;
 use picket_core::opinion::{ModelReply, ModelRequest, Unusable};
@@ -9,6 +9,9 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
+/// Includes the first attempt.
+const ATTEMPTS_MAX: u32 = 4;
+const BACKOFF: Backoff = Backoff { first_ms: 500, max_ms: 8_000 };
 /// The maximum size of a response. Valid responses are much smaller.
 const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 /// Anthropic's HTTP status for an overloaded API.
@@ -58,8 +61,8 @@ impl Endpoint {
                 AttemptResult::Done(reply) => return reply,
                 AttemptResult::Retry { why, after } => (why, after),
             };
-            let wait = backoff(attempt, after, (self.draw)());
             attempt += 1;
+            let wait = BACKOFF.delay_after(attempt, after, (self.draw)());
             // Gives up now if the pause would end after the deadline.
             if attempt >= ATTEMPTS_MAX || Instant::now() + wait >= deadline {
                 return ModelReply { text: Err(why), usage: None };
@@ -87,7 +90,7 @@ impl Endpoint {
                 sent_key.iter().fold(request, |request, key| request.header(reqwest::header::AUTHORIZATION, bearer(key)))
             }
         };
-        let mut response = match request.json(body).send().await {
+        let response = match request.json(body).send().await {
             Ok(response) => response,
             Err(error) => return AttemptResult::Retry { why: unreachable(error), after: None },
         };
@@ -95,18 +98,12 @@ impl Endpoint {
         if status == 401 && self.key.as_ref().zip(sent_key).is_some_and(|(key, refused)| key.is_renewed(&refused)) {
             return AttemptResult::Retry { why: Unusable::Rejected { why: "status 401".to_owned() }, after: None };
         }
-        let after = parse_retry_after(|name| response.headers().get(name).and_then(|v| v.to_str().ok()).map(str::to_owned));
-        let mut bytes = Vec::new();
-        loop {
-            match response.chunk().await {
-                Ok(Some(chunk)) if bytes.len() + chunk.len() > RESPONSE_BYTES_MAX => return failed(Unusable::TooLong),
-                Ok(Some(chunk)) => bytes.extend_from_slice(&chunk),
-                Ok(None) => break,
-                // The provider has responded and billed the request, so it is not retried.
-                Err(error) => return failed(unreachable(error)),
-            }
+        match picket_http::Response::read(response, RESPONSE_BYTES_MAX).await {
+            Ok(response) if response.is_truncated => failed(Unusable::TooLong),
+            Ok(response) => self.parse_response(status, response.retry_after(), &response.body),
+            // The provider has responded and billed the request, so it is not retried.
+            Err(error) => failed(unreachable(error)),
         }
-        self.parse_response(status, after, &bytes)
     }
 
     fn parse_response(&self, status: u16, after: Option<Duration>, bytes: &[u8]) -> AttemptResult {

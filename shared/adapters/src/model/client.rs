@@ -70,21 +70,14 @@ impl HttpModel {
     pub fn new(settings: ModelSettings) -> Result<Self, ModelError> {
         let failed = |why: String| ModelError { why };
         let url = reqwest::Url::parse(&settings.address).map_err(|e| failed(format!("{}: {e}", settings.address)))?;
-        let is_local = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
+        let is_local = picket_http::is_loopback(&url);
         if settings.key.is_some() && url.scheme() != "https" && !is_local {
             return Err(failed(format!("{}: refusing to send the key unencrypted; use https", settings.address)));
         }
         let connect = CONNECT_TIMEOUT.min(settings.deadline / 3);
-        let mut builder = reqwest::Client::builder().connect_timeout(connect).redirect(reqwest::redirect::Policy::none());
-        if is_local {
-            builder = builder.no_proxy();
-        }
+        let mut builder = picket_http::client_for(&url).connect_timeout(connect);
         if let Some(pem) = &settings.ca_pem {
-            let roots = reqwest::Certificate::from_pem_bundle(pem).map_err(|e| failed(format!("the CA cannot be read: {e}")))?;
-            if roots.is_empty() {
-                return Err(failed("the CA file contains no certificate".to_owned()));
-            }
-            builder = builder.tls_certs_only(roots);
+            builder = builder.tls_certs_only(picket_http::ca_certificates(pem).map_err(failed)?);
         }
         let http = builder.build().map_err(|e| failed(e.to_string()))?;
         let ModelSettings { provider, address, model, key, own, deadline, draw, .. } = settings;

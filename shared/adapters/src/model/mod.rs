@@ -7,7 +7,6 @@ mod call;
 mod client;
 mod key;
 mod openai;
-mod retry;
 
 pub use client::{HttpModel, ModelError, ModelSettings};
 pub use key::{ApiKey, KeyError};

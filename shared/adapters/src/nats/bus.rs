@@ -1,5 +1,6 @@
 //! Implements `Bus` on JetStream. Every call has a deadline, and the client reconnects automatically.
 
+use picket_core::retry::Backoff;
 use super::cursor::Cursor;
 use super::payload;
 use super::streams::StreamSettings;
@@ -23,8 +24,7 @@ pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of the initial connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest pause between attempts to reconnect.
-const RECONNECT_MAX_MS: u64 = 2_000;
+const RECONNECT_BACKOFF: Backoff = Backoff { first_ms: 100, max_ms: 2_000 };
 /// The maximum number of unacknowledged publishes.
 const INFLIGHT_MAX: usize = 256;
 
@@ -159,9 +159,6 @@ fn publish_error(what: &str, error: &PublishError) -> PortError {
     }
 }
 
-/// The delay doubles up to two seconds. Half of it is random, so that the processes of a mesh do not all reconnect at once.
 fn reconnect_delay(attempts: usize) -> Duration {
-    let longest_ms = (50_u64 << attempts.min(6)).min(RECONNECT_MAX_MS);
-    let random = std::hash::RandomState::new().build_hasher().finish();
-    Duration::from_millis(longest_ms / 2 + random % (longest_ms / 2 + 1))
+    RECONNECT_BACKOFF.delay(u32::try_from(attempts).unwrap_or(u32::MAX), rand::random())
 }

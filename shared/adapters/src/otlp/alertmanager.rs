@@ -5,7 +5,6 @@ use super::attributes::{sanitize, insert_text};
 use super::batches::Batches;
 use super::json::body_text;
 use super::logs::BODY_BYTES_MAX;
-use crate::calendar::parse_timestamp;
 use picket_core::action::Digest;
 use picket_core::alert::{ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS};
 use picket_core::ids::{ClusterName, ServiceId};
@@ -120,7 +119,7 @@ fn expression(generator_url: &str) -> Option<String> {
 
 /// Returns `None` for an unset time, which senders write as the year 1.
 fn time(map: &Map<String, Value>, name: &str) -> Option<Timestamp> {
-    parse_timestamp(&text(map, name)).filter(|at| at.0 > 0)
+    Timestamp::parse(&text(map, name)).filter(|at| at.0 > 0)
 }
 
 /// Returns a field as text, which is empty if the field is null or missing.

@@ -7,7 +7,6 @@ use super::falco_line::FalcoLine;
 use super::falco_subject::resource;
 use super::json::body_text;
 use super::logs::BODY_BYTES_MAX;
-use crate::calendar::parse_timestamp;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as OtlpValue;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValueList};
 use opentelemetry_proto::tonic::logs::v1::LogRecord as OtlpLog;
@@ -69,7 +68,7 @@ fn from_json(event: &Map<String, Value>, cluster: &ClusterName, received_at: Tim
     }
     let at = match text("time").as_str() {
         "" => received_at,
-        time => parse_timestamp(time).ok_or_else(|| format!("`time` is `{}`, which is not a valid timestamp", sanitize(time, 64)))?,
+        time => Timestamp::parse(time).ok_or_else(|| format!("`time` is `{}`, which is not a valid timestamp", sanitize(time, 64)))?,
     };
     let mut fields = BTreeMap::new();
     let tags = match event.get("tags") {

@@ -1,6 +1,5 @@
 //! Parses Falco's text format, `TIME: PRIORITY TEXT`. The text ends with details of the process as `name=value` pairs.
 
-use crate::calendar::parse_timestamp;
 use picket_core::time::Timestamp;
 
 const PRIORITIES: [&str; 9] = ["Emergency", "Alert", "Critical", "Error", "Warning", "Notice", "Informational", "Info", "Debug"];
@@ -41,7 +40,7 @@ impl<'a> FalcoLine<'a> {
         let fraction = clock.split('.').nth(1).unwrap_or_default();
         let nanoseconds = fraction.bytes().take_while(u8::is_ascii_digit).count() == 9;
         // Falco writes the zone as `+0000`.
-        let at = parse_timestamp(time).or_else(|| parse_timestamp(time.strip_suffix("+0000")?));
+        let at = Timestamp::parse(time).or_else(|| Timestamp::parse(time.strip_suffix("+0000")?));
         (is_time && PRIORITIES.contains(&priority)).then_some(Self { at, has_nanoseconds: nanoseconds, priority, text: text.trim() })
     }
 

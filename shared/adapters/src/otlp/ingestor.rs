@@ -1,5 +1,6 @@
 //! Publishes the gateway's batches on the bus through a bounded buffer.
 
+use picket_core::retry::Backoff;
 use picket_core::action::Digest;
 use picket_core::ports::{Bus, PortError, PortResult, TelemetryIngestor};
 use picket_core::signal::SignalBatch;
@@ -11,8 +12,7 @@ use tokio::time::Instant;
 
 /// How long a request waits for an unavailable bus before the gateway asks the sender to retry.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(8);
-/// Longest pause between attempts.
-const PAUSE_MAX_MS: u64 = 1_000;
+const BACKOFF: Backoff = Backoff { first_ms: 40, max_ms: 1_000 };
 /// The retry delay for senders while the buffer is full.
 const RETRY_AFTER_MS: u64 = 1_000;
 
@@ -52,7 +52,7 @@ impl<B: Bus> BusIngestor<B> {
         let content =
             serde_json::to_vec(batch).map_err(|error| PortError::refused("a batch", error.to_string()))?;
         let key = Digest::of(&content);
-        let mut pause_ms = 25;
+        let mut failures = 0;
         loop {
             let attempt = tokio::time::timeout_at(deadline, self.bus.publish(batch, &key)).await;
             let error = match attempt {
@@ -61,12 +61,12 @@ impl<B: Bus> BusIngestor<B> {
                 Ok(Err(error)) => return Err(error),
                 Err(_) => PortError::Timeout { what: format!("publishing to {}", batch.subject()) },
             };
-            let pause = Duration::from_millis(pause_ms / 2 + std::hash::RandomState::new().build_hasher().finish() % pause_ms);
+            failures += 1;
+            let pause = BACKOFF.delay(failures, rand::random());
             if Instant::now() + pause >= deadline {
                 return Err(error);
             }
             tokio::time::sleep(pause).await;
-            pause_ms = (pause_ms * 2).min(PAUSE_MAX_MS);
         }
     }
 }

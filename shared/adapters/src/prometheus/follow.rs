@@ -1,5 +1,6 @@
 //! Runs a follower until the process exits.
 
+use picket_core::retry::Backoff;
 use super::follower::Follower;
 use super::server::{Prometheus, Transport};
 use crate::clock::RunClock;
@@ -22,7 +23,7 @@ where
     F: Future<Output = PortResult<T>> + Send,
     B: Bus,
 {
-    let mut backoff = Backoff::default();
+    let mut backoff = RetryState::default();
     let transport = loop {
         match connect().await {
             Ok(transport) => break transport,
@@ -46,18 +47,18 @@ where
 
 /// Calculates the pauses between consecutive failures.
 #[derive(Debug, Default)]
-struct Backoff {
+struct RetryState {
     failures: u32,
 }
 
-impl Backoff {
+impl RetryState {
     fn after(&mut self, error: &PortError) -> Duration {
         if self.failures == 0 {
             tracing::warn!(%error, "cannot read from Prometheus; retrying");
         }
-        let longest_ms = (PAUSE_MS << self.failures.min(10)).min(PAUSE_MAX_MS);
         self.failures = self.failures.saturating_add(1);
-        Duration::from_millis(rand::random_range(longest_ms / 2..=longest_ms))
+        let backoff = Backoff { first_ms: PAUSE_MS, max_ms: PAUSE_MAX_MS };
+        backoff.delay(self.failures, rand::random())
     }
 
     fn end(&mut self) {

@@ -46,7 +46,7 @@ impl HttpTransport {
         // Both calls fail only for URLs without a host.
         _ = url.set_username("");
         _ = url.set_password(None);
-        let is_local = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
+        let is_local = picket_http::is_loopback(&url);
         let token = match cluster.prometheus_token_file.as_str() {
             "" => None,
             _ if user.is_some() => {
@@ -55,10 +55,7 @@ impl HttpTransport {
             _ if url.scheme() != "https" && !is_local => return Err(wrong("refusing to send the token unencrypted; use https".to_owned())),
             file => Some(TokenFile::open(file).map_err(|error| refused("prometheus_token_file", error.to_string()))?),
         };
-        let mut builder = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT).timeout(DEADLINE).redirect(reqwest::redirect::Policy::none());
-        if is_local {
-            builder = builder.no_proxy();
-        }
+        let builder = picket_http::client_for(&url).connect_timeout(CONNECT_TIMEOUT).timeout(DEADLINE);
         let http = builder.build().map_err(|error| wrong(error.to_string()))?;
         Ok(Self { http, address: url.as_str().trim_end_matches('/').to_owned(), user, token })
     }
@@ -73,16 +70,12 @@ impl Transport for HttpTransport {
         if let Some(token) = &self.token {
             request = request.bearer_auth(token.current());
         }
-        let mut response = request.send().await.map_err(failed)?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(failed)? {
-            if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
+        let response = picket_http::send(request, RESPONSE_BYTES_MAX).await.map_err(failed)?;
+        if response.is_truncated {
                 let why = format!("the response is longer than {} MiB", RESPONSE_BYTES_MAX >> 20);
                 return Err(PortError::refused(SERVER, why));
             }
-            body.extend_from_slice(&chunk);
-        }
-        Ok(Reply { status: response.status().as_u16(), body })
+        Ok(Reply { status: response.status, body: response.body })
     }
 }
 
@@ -91,10 +84,7 @@ fn failed(error: reqwest::Error) -> PortError {
     if error.is_timeout() && !error.is_connect() {
         return PortError::Timeout { what };
     }
-    // The URL contains the whole query and does not help to explain the error.
-    let error = error.without_url();
-    let why = std::error::Error::source(&error).map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
-    PortError::Unavailable { what, why }
+    PortError::Unavailable { what, why: picket_http::describe(error) }
 }
 
 /// Percent-decodes the text. Returns it unchanged if the result is not valid UTF-8.

@@ -1,8 +1,8 @@
 //! Reads tables with the columns `timestamp` and `value`, one file per series, in the format of the Numenta Anomaly Benchmark.
 
+use picket_core::time::Timestamp;
 use super::ReplayError;
 use super::recording::Point;
-use crate::calendar::parse_timestamp;
 use picket_token_file::table::{Row, Table};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -57,5 +57,5 @@ pub(super) fn points(path: &Path, table: &Table, columns: Columns) -> Result<Vec
 /// Parses a time with or without seconds, because spreadsheets may omit them.
 fn time(text: &str) -> Option<i64> {
     let is_to_the_minute = text.len() == "2026-12-01 09:00".len();
-    if is_to_the_minute { parse_timestamp(&format!("{text}:00")) } else { parse_timestamp(text) }.map(|at| at.0)
+    if is_to_the_minute { Timestamp::parse(&format!("{text}:00")) } else { Timestamp::parse(text) }.map(|at| at.0)
 }

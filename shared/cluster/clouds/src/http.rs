@@ -1,5 +1,6 @@
 //! Sends single HTTP requests with a deadline and a size limit, and never retries.
 
+use picket_http::Response;
 use crate::error::CloudError;
 use std::time::{Duration, Instant};
 
@@ -18,25 +19,7 @@ pub(crate) enum TransportError {
     InTime,
 }
 
-/// An HTTP response.
-#[derive(Clone, Debug)]
-pub(crate) struct Response {
-    pub status: u16,
-    pub headers: reqwest::header::HeaderMap,
-    pub body: Vec<u8>,
-}
 
-impl Response {
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name)?.to_str().ok()
-    }
-
-    /// Returns `Retry-After` in seconds, the only format that Azure uses, limited to one hour.
-    #[cfg(feature = "azure")]
-    pub(crate) fn retry_after_s(&self) -> Option<u64> {
-        self.header("retry-after")?.trim().parse::<u64>().ok().map(|seconds| seconds.min(3600))
-    }
-}
 
 /// The HTTP clients.
 #[derive(Clone, Debug)]
@@ -54,12 +37,10 @@ impl Http {
     /// Returns an error if TLS cannot be set up.
     pub(crate) fn new(remote: bool) -> Result<Self, CloudError> {
         let build = |builder: reqwest::ClientBuilder| {
-            let builder = builder.connect_timeout(CONNECT_TIMEOUT).redirect(reqwest::redirect::Policy::none());
-            // The HTTP client must not resend a write. Only the executor can decide that.
-            builder.retry(reqwest::retry::never()).build().map_err(|e| CloudError::new("the HTTP client", e.to_string()))
+            builder.connect_timeout(CONNECT_TIMEOUT).build().map_err(|e| CloudError::new("the HTTP client", e.to_string()))
         };
-        let remote = remote.then(|| build(reqwest::Client::builder())).transpose()?;
-        Ok(Self { remote, local: build(reqwest::Client::builder().no_proxy().tls_certs_only([]))? })
+        let remote = remote.then(|| build(picket_http::client())).transpose()?;
+        Ok(Self { remote, local: build(picket_http::client().no_proxy().tls_certs_only([]))? })
     }
 
     pub(crate) fn request(&self, method: reqwest::Method, url: &str) -> reqwest::RequestBuilder {
@@ -92,37 +73,21 @@ pub(crate) fn is_local(url: &str) -> bool {
 }
 
 async fn read(request: reqwest::RequestBuilder) -> Result<Response, TransportError> {
-    let mut response = request.send().await.map_err(transport_error)?;
-    let (status, headers) = (response.status().as_u16(), response.headers().clone());
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
-        if body.len() + chunk.len() > RESPONSE_MAX_BYTES {
-            return Err(TransportError::Unknown("the response is too large".to_owned()));
-        }
-        body.extend_from_slice(&chunk);
+    let response = picket_http::send(request, RESPONSE_MAX_BYTES).await.map_err(transport_error)?;
+    if response.is_truncated {
+        return Err(TransportError::Unknown("the response is too large".to_owned()));
     }
-    Ok(Response { status, headers, body })
+    Ok(response)
 }
 
 /// Converts the error without its URL, because the query may contain secrets.
 fn transport_error(error: reqwest::Error) -> TransportError {
-    let error = error.without_url();
-    let message = || {
-        let mut message = error.to_string();
-        let mut cause = std::error::Error::source(&error);
-        while let Some(inner) = cause {
-            message.push_str(": ");
-            message.push_str(&inner.to_string());
-            cause = inner.source();
-        }
-        message
-    };
     if error.is_connect() || error.is_builder() {
-        TransportError::NotSent(message())
+        TransportError::NotSent(picket_http::describe(error))
     } else if error.is_timeout() {
         TransportError::InTime
     } else {
-        TransportError::Unknown(message())
+        TransportError::Unknown(picket_http::describe(error))
     }
 }
 

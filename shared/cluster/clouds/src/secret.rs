@@ -1,27 +1,9 @@
-//! Secrets that are never printed.
+//! Reads files that contain credentials.
 
 use std::fmt;
 
-/// A key, a token or a password.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Secret(String);
 
-impl Secret {
-    pub(crate) const fn new(text: String) -> Self {
-        Self(text)
-    }
 
-    /// Returns the secret. Use it only in the request that needs it.
-    pub(crate) fn reveal(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("(hidden)")
-    }
-}
 
 /// Maximum size of a file with a secret, such as a token or a profile.
 const FILE_MAX_BYTES: u64 = 64 << 10;
@@ -44,10 +26,6 @@ pub(crate) async fn read_file(path: &std::path::Path) -> Result<String, String> 
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_secret_is_not_printed() {
-        assert_eq!(format!("{:?}", Some(Secret::new("wJalrXUt".into()))), "Some((hidden))");
-    }
 
     #[tokio::test]
     async fn rejects_oversized_file() {

@@ -1,5 +1,6 @@
 //! Executes actions as git commits (PROTOCOL.md: Act, Proof, Undo, GitOps).
 
+use picket_core::time::Clock;
 use crate::delivery::{DeliveryController as _, DeliveryWatch};
 use crate::git::Author;
 use crate::location::{Location, ATTEMPTS_MAX};
@@ -20,8 +21,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Returns the coordinator's time, as known to the actuator. It dates fences and requests.
-pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// How long the executor waits for the controller to accept a sync request. The
 /// action has already landed.

@@ -46,18 +46,12 @@ impl Api {
         timeout: Duration,
     ) -> Result<Self, String> {
         let base = Url::parse(url).map_err(|e| format!("{url}: {e}"))?;
-        let mut builder = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).timeout(timeout).user_agent("picket");
-        if matches!(base.host_str(), Some("localhost" | "127.0.0.1" | "[::1]")) {
-            builder = builder.no_proxy();
-        }
+        let mut builder = picket_http::client_for(&base).timeout(timeout);
         if !ca_file.is_empty() {
             // CA bundles may contain comments in any encoding.
             let pem = picket_token_file::read_text(ca_file).map(String::into_bytes).or_else(|_| std::fs::read(ca_file));
             let pem = pem.map_err(|e| format!("{ca_file}: cannot be read: {e}"))?;
-            let roots = reqwest::Certificate::from_pem_bundle(&pem).map_err(|e| format!("{ca_file}: {e}"))?;
-            if roots.is_empty() {
-                return Err(format!("{ca_file}: it contains no certificate"));
-            }
+            let roots = picket_http::ca_certificates(&pem).map_err(|e| format!("{ca_file}: {e}"))?;
             builder = builder.tls_certs_only(roots);
         }
         let http = builder.build().map_err(|e| format!("{url}: {e}"))?;
@@ -111,15 +105,12 @@ impl Api {
         Ok(token.to_owned())
     }
 
-    async fn body(&self, mut answer: reqwest::Response, is_write: bool) -> PortResult<Vec<u8>> {
-        let mut body = Vec::new();
-        while let Some(chunk) = answer.chunk().await.map_err(|e| self.transport_error(&e, is_write))? {
-            if body.len() + chunk.len() > RESPONSE_MAX_BYTES {
-                return Err(self.refused("the response is larger than 8 MiB"));
-            }
-            body.extend_from_slice(&chunk);
+    async fn body(&self, answer: reqwest::Response, is_write: bool) -> PortResult<Vec<u8>> {
+        match picket_http::Response::read(answer, RESPONSE_MAX_BYTES).await {
+            Ok(response) if response.is_truncated => Err(self.refused("the response is larger than 8 MiB")),
+            Ok(response) => Ok(response.body),
+            Err(error) => Err(self.transport_error(&error, is_write)),
         }
-        Ok(body)
     }
 
     fn by_status(&self, status: StatusCode, words: &str, is_write: bool) -> PortError {

@@ -22,6 +22,6 @@ mod trailer;
 mod yaml;
 
 pub use delivery::{ArgoCd, Controller, Delivery, DeliveryController, DeliveryWatch, Flux, ManagedBy, managed_by};
-pub use executor::{Clock, GitOpsError, GitOpsExecutor};
+pub use executor::{GitOpsError, GitOpsExecutor};
 pub use routed::{Routed, Routes};
 pub use settings::{ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsProblem, GitOpsSettings, Route};

@@ -1,5 +1,6 @@
 //! Lists each kind of a cluster's objects once, page by page, and then watches it for changes.
 
+use picket_core::retry::Backoff;
 use super::ApiObjects;
 use super::api::Page;
 use super::error::RequestError;
@@ -25,9 +26,7 @@ const WATCH_END_GRACE: Duration = Duration::from_secs(3);
 const LIST_INTERVAL: Duration = Duration::from_secs(30);
 /// The time between two attempts if the credentials do not allow a kind. An administrator may grant the permission meanwhile.
 const ACCESS_RETRY_INTERVAL: Duration = Duration::from_secs(120);
-/// The pause after the first failure. It doubles with each further failure, up to `RETRY_LONGEST`.
-const RETRY_FIRST: Duration = Duration::from_millis(500);
-const RETRY_LONGEST: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff { first_ms: 500, max_ms: 30_000 };
 
 /// Follows the objects of one cluster, in some namespaces or in all.
 #[derive(Clone)]
@@ -257,7 +256,7 @@ fn advance(version: &mut String, object: &Value) {
 
 fn next_backoff(failures: &mut u32) -> Duration {
     *failures += 1;
-    RETRY_LONGEST.min(RETRY_FIRST * 2_u32.saturating_pow((*failures - 1).min(10)))
+    BACKOFF.delay(*failures, rand::random())
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use crate::documents::{PassageKey, SqlBackend};
 use crate::migrations::{self, NEWEST, VERSIONS};
 use crate::port::{DecisionQuery, IncidentQuery, StoredDecision, Pruned, Retention, Store, StoreStatus, TableStatus};
 use crate::sql::{self, Cell, Statement};
-use crate::sqlite::Clock;
+use picket_core::time::Clock;
 use futures::future::try_join_all;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{PortError, PortResult};

@@ -2,7 +2,7 @@
 
 use super::sources::Sources;
 use crate::clock::Clock;
-use crate::secret::Secret;
+use picket_core::secret::Secret;
 use picket_core::ports::{PortError, PortResult};
 use std::sync::Arc;
 use tokio::sync::Mutex;

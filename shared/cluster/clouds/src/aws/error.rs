@@ -2,7 +2,8 @@
 
 use super::xml;
 use crate::error::{Call, server_side, transport_error, sanitize};
-use crate::http::{Response, TransportError};
+use picket_http::Response;
+use crate::http::{TransportError};
 use picket_core::ports::PortError;
 
 /// Why a request failed.
@@ -103,7 +104,7 @@ mod tests {
     use super::*;
 
     fn response(status: u16, body: &str) -> Response {
-        Response { status, headers: reqwest::header::HeaderMap::new(), body: body.as_bytes().to_vec() }
+        Response { is_truncated: false, status, headers: reqwest::header::HeaderMap::new(), body: body.as_bytes().to_vec() }
     }
 
     fn meaning(status: u16, body: &str) -> PortError {

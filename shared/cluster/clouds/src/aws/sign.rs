@@ -28,8 +28,8 @@ pub(super) struct Scope<'a> {
 /// # Errors
 /// Returns an error if the request is invalid. The message never contains a key.
 pub(super) fn signature(request: &Unsigned<'_>, scope: &Scope<'_>, keys: &Keys) -> Result<Vec<(String, String)>, String> {
-    let token = keys.token.as_ref().map(|token| token.reveal().to_owned());
-    let identity = Credentials::new(keys.id.clone(), keys.secret.reveal(), token, None, "picket").into();
+    let token = keys.token.as_ref().map(|token| token.expose().to_owned());
+    let identity = Credentials::new(keys.id.clone(), keys.secret.expose(), token, None, "picket").into();
     let time = UNIX_EPOCH + Duration::from_secs(u64::try_from(scope.at_s).map_err(|_| "the clock is before 1970")?);
     let parameters = v4::SigningParams::builder()
         .identity(&identity)
@@ -50,7 +50,7 @@ pub(super) fn signature(request: &Unsigned<'_>, scope: &Scope<'_>, keys: &Keys) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::secret::Secret;
+    use picket_core::secret::Secret;
 
     /// The example from AWS's documentation "Signature Version 4 signing process": ListUsers
     /// of IAM, 30 August 2015.

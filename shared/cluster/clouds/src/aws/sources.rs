@@ -4,8 +4,10 @@
 use super::credentials::Keys;
 use super::xml;
 use crate::error::{CloudError, sanitize};
-use crate::http::{Response, Http, is_local};
-use crate::secret::{Secret, read_file};
+use picket_http::Response;
+use crate::http::{Http, is_local};
+use picket_core::secret::Secret;
+use crate::secret::{read_file};
 use crate::settings::{AwsCredentialsFrom, AwsEndpoints};
 use reqwest::Method;
 use serde::Deserialize;
@@ -77,7 +79,7 @@ impl Sources {
                 };
                 let request = self.http.request(Method::GET, url);
                 let request = match fresh {
-                    Some(authorization) => request.header("authorization", authorization.reveal()),
+                    Some(authorization) => request.header("authorization", authorization.expose()),
                     None => request,
                 };
                 of_json(&self.send(request, "the container's credentials endpoint").await?)
@@ -122,7 +124,7 @@ impl Sources {
         let session = Secret::new(String::from_utf8(session.body).map_err(|_| format!("{endpoint} returned invalid UTF-8"))?);
         let get = |path: &str| {
             let request = self.http.request(Method::GET, &format!("{url}/latest/meta-data/iam/security-credentials/{path}"));
-            self.send(request.header("x-aws-ec2-metadata-token", session.reveal()), endpoint)
+            self.send(request.header("x-aws-ec2-metadata-token", session.expose()), endpoint)
         };
         let roles = String::from_utf8(get("").await?.body).map_err(|_| format!("{endpoint} returned invalid UTF-8"))?;
         let role = roles.lines().next().map(str::trim).filter(|role| is_role(role));
@@ -252,7 +254,7 @@ mod tests {
         let text = "[default]\naws_access_key_id = A\naws_secret_access_key = B\n\n# c\n[ops]\naws_access_key_id=C\naws_secret_access_key=D=\naws_session_token=E\n";
         assert_eq!(profile_of(text, "default").unwrap().id, "A");
         let ops = profile_of(text, "ops").unwrap();
-        assert_eq!((ops.secret.reveal(), ops.token.unwrap().reveal().to_owned()), ("D=", "E".to_owned()));
+        assert_eq!((ops.secret.expose(), ops.token.unwrap().expose().to_owned()), ("D=", "E".to_owned()));
         assert_eq!(profile_of(text, "none"), None);
     }
 

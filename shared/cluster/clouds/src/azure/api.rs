@@ -3,7 +3,8 @@
 use super::credentials::Credentials;
 use crate::clock::Clock;
 use crate::error::{Call, transport_error};
-use crate::http::{Response, Http};
+use picket_http::Response;
+use crate::http::{Http};
 use crate::settings::CloudSettings;
 use picket_core::ports::{PortError, PortResult};
 use reqwest::Method;
@@ -60,7 +61,7 @@ impl Api {
         if limit.is_zero() {
             return Err(PortError::Timeout { what: format!("{what}: the deadline passed before the request was sent") });
         }
-        let response = self.http.send(request.bearer_auth(token.reveal()), limit).await.map_err(|e| transport_error(what, call, e))?;
+        let response = self.http.send(request.bearer_auth(token.expose()), limit).await.map_err(|e| transport_error(what, call, e))?;
         if response.status == 401 {
             self.credentials.discard(&token).await;
         }

@@ -2,7 +2,8 @@
 
 use crate::clock::Clock;
 use crate::http::Http;
-use crate::secret::{Secret, read_file};
+use picket_core::secret::Secret;
+use crate::secret::{read_file};
 use crate::settings::{AzureCredentialsFrom, AzureSettings};
 use picket_core::ports::{PortError, PortResult};
 use reqwest::Method;

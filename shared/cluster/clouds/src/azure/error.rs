@@ -1,7 +1,7 @@
 //! Converts errors of the Azure Resource Manager into port errors.
 
 use crate::error::{Call, server_side, sanitize};
-use crate::http::Response;
+use picket_http::Response;
 use picket_core::ports::PortError;
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ pub(super) fn port_error(what: &str, call: Call, response: &Response) -> PortErr
         // 409 means that another operation is in progress, or that the resource is locked.
         409 if code.contains("Lock") => PortError::refused(what, why),
         409 => PortError::Unavailable { what, why },
-        429 => PortError::Full { what, retry_after_ms: response.retry_after_s().unwrap_or(BACK_OFF_S) * 1000 },
+        429 => PortError::Full { what, retry_after_ms: response.retry_after().map_or(BACK_OFF_S, |delay| delay.as_secs()) * 1000 },
         500.. => server_side(&what, call, why),
         _ => PortError::refused(what, why),
     }
@@ -41,7 +41,7 @@ mod tests {
         if let Some(after) = retry_after {
             headers.insert("retry-after", after.parse().unwrap());
         }
-        port_error("x", Call::Write, &Response { status, headers, body: body.as_bytes().to_vec() })
+        port_error("x", Call::Write, &Response { is_truncated: false, status, headers, body: body.as_bytes().to_vec() })
     }
 
     #[test]

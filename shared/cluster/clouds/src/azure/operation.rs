@@ -4,7 +4,7 @@
 use super::api::Api;
 use super::error::port_error;
 use crate::error::{Call, sanitize};
-use crate::http::Response;
+use picket_http::Response;
 use picket_core::ports::{PortError, PortResult};
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ pub(super) enum Progress {
 /// Unreadable responses are ignored.
 pub(super) async fn poll_operation(api: &Api, what: &str, accepted: &Response, until: Instant) -> Progress {
     let Some((url, has_status)) = address(accepted) else { return Progress::Succeeded };
-    let mut pause_s = accepted.retry_after_s().unwrap_or(PAUSE_S);
+    let mut pause_s = accepted.retry_after().map_or(PAUSE_S, |delay| delay.as_secs());
     loop {
         // There must be time for another pause and response.
         let pause = Duration::from_secs(pause_s).max(PAUSE_MIN);
@@ -43,7 +43,7 @@ pub(super) async fn poll_operation(api: &Api, what: &str, accepted: &Response, u
             }
             Err(_) => continue,
         };
-        pause_s = polled.retry_after_s().unwrap_or(PAUSE_S);
+        pause_s = polled.retry_after().map_or(PAUSE_S, |delay| delay.as_secs());
         match state(&polled, has_status) {
             Ok(Progress::InProgress) | Err(_) => {}
             Ok(over) => return over,
@@ -91,7 +91,7 @@ mod tests {
     fn response(status: u16, headers: &[(&'static str, &str)], body: &str) -> Response {
         let headers =
             headers.iter().map(|(name, value)| (reqwest::header::HeaderName::from_static(name), value.parse().unwrap())).collect();
-        Response { status, headers, body: body.as_bytes().to_vec() }
+        Response { is_truncated: false, status, headers, body: body.as_bytes().to_vec() }
     }
 
     #[test]

@@ -1,0 +1,143 @@
+//! The HTTP client for all external systems: safe defaults, bounded responses, and errors without secrets.
+
+use reqwest::header::HeaderMap;
+use reqwest::{Certificate, ClientBuilder, RequestBuilder, Url};
+use std::error::Error;
+use std::time::Duration;
+
+/// Longer than any deadline.
+const RETRY_AFTER_MAX_S: f64 = 3600.0;
+
+/// Returns a client that follows no redirects, which could lead credentials to another host. It never resends a request, because only the caller knows whether that is safe.
+pub fn client() -> ClientBuilder {
+    // This fails only if a provider is installed already.
+    _ = rustls::crypto::ring::default_provider().install_default();
+    reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).retry(reqwest::retry::never()).user_agent("picket")
+}
+
+/// Like [`client`], but bypasses the proxy for a server on this machine.
+pub fn client_for(server: &Url) -> ClientBuilder {
+    if is_loopback(server) { client().no_proxy() } else { client() }
+}
+
+#[must_use]
+pub fn is_loopback(url: &Url) -> bool {
+    matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"))
+}
+
+/// Parses a PEM bundle with at least one certificate.
+pub fn ca_certificates(pem: &[u8]) -> Result<Vec<Certificate>, String> {
+    match Certificate::from_pem_bundle(pem) {
+        Ok(certificates) if certificates.is_empty() => Err("the CA file contains no certificate".to_owned()),
+        parsed => parsed.map_err(|error| format!("the CA cannot be read: {}", describe(error))),
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Response {
+    pub status: u16,
+    pub headers: HeaderMap,
+    pub body: Vec<u8>,
+    /// The body exceeded the limit, and `body` has only its beginning.
+    pub is_truncated: bool,
+}
+
+impl Response {
+    /// Reads at most `max_bytes` of the body.
+    pub async fn read(mut source: reqwest::Response, max_bytes: usize) -> reqwest::Result<Self> {
+        let mut response = Self { status: source.status().as_u16(), headers: std::mem::take(source.headers_mut()), ..Self::default() };
+        while !response.is_truncated && let Some(chunk) = source.chunk().await? {
+            let room = max_bytes - response.body.len();
+            response.is_truncated = chunk.len() > room;
+            response.body.extend_from_slice(&chunk[..chunk.len().min(room)]);
+        }
+        Ok(response)
+    }
+
+    #[must_use]
+    pub const fn is_success(&self) -> bool {
+        matches!(self.status, 200..300)
+    }
+
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// Parses `retry-after-ms`, or `retry-after` in seconds (RFC 9110, 10.2.3). Ignores dates.
+    #[must_use]
+    pub fn retry_after(&self) -> Option<Duration> {
+        let number = |name| {
+            let number: f64 = self.header(name)?.trim().parse().ok()?;
+            (number.is_finite() && number >= 0.0).then_some(number)
+        };
+        let seconds = number("retry-after-ms").map(|ms| ms / 1000.0).or_else(|| number("retry-after"))?;
+        Some(Duration::from_secs_f64(seconds.min(RETRY_AFTER_MAX_S)))
+    }
+}
+
+/// Sends a request and reads at most `max_bytes` of the response's body.
+pub async fn send(request: RequestBuilder, max_bytes: usize) -> reqwest::Result<Response> {
+    Response::read(request.send().await?, max_bytes).await
+}
+
+/// Formats an error with its causes. Omits the URL, which may contain a secret.
+#[must_use]
+pub fn describe(error: reqwest::Error) -> String {
+    let error: &dyn Error = &error.without_url();
+    let causes = std::iter::successors(Some(error), |&error| error.source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::response::Redirect;
+    use axum::routing::get;
+
+    async fn request(path: &str, max_bytes: usize) -> reqwest::Result<Response> {
+        let routes = axum::Router::new()
+            .route("/text", get(async || "0123456789"))
+            .route("/moved", get(async || Redirect::temporary("/text")))
+            .route("/hangs", get(std::future::pending::<()>));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = Url::parse(&format!("http://{}{path}", listener.local_addr().unwrap())).unwrap();
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        let client = client_for(&url).timeout(Duration::from_secs(2)).build()?;
+        send(client.get(url), max_bytes).await
+    }
+
+    #[tokio::test]
+    async fn truncates_only_above_the_limit() {
+        for (max_bytes, is_truncated) in [(10, false), (9, true)] {
+            let response = request("/text", max_bytes).await.unwrap();
+            assert_eq!((response.body.len(), response.is_truncated), (max_bytes, is_truncated));
+        }
+    }
+
+    #[tokio::test]
+    async fn follows_no_redirect() {
+        assert_eq!(request("/moved", 10).await.unwrap().status, 307);
+    }
+
+    #[tokio::test]
+    async fn describes_the_cause_without_the_url() {
+        let message = describe(request("/hangs?token=hush", 10).await.unwrap_err());
+        assert!(message.contains("timed out") && !message.contains("hush"), "{message}");
+    }
+
+    #[test]
+    fn parses_retry_after() {
+        let parse = |name: &'static str, value: &str| {
+            let mut response = Response::default();
+            response.headers.insert(name, value.parse().unwrap());
+            response.retry_after().map(|delay| delay.as_millis())
+        };
+        assert_eq!(parse("retry-after", "2"), Some(2000));
+        assert_eq!(parse("retry-after-ms", "250"), Some(250));
+        assert_eq!(parse("retry-after", "1e300"), Some(3_600_000));
+        for invalid in ["Fri, 27 Nov 2026 12:00:00 GMT", "-1", "NaN", ""] {
+            assert_eq!(parse("retry-after", invalid), None, "{invalid}");
+        }
+    }
+}
