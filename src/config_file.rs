@@ -16,7 +16,7 @@ pub fn load(path: &Path) -> anyhow::Result<Config> {
     let config = parse(path)?;
     let problems = config.problems();
     if let Some(first) = problems.first() {
-        let line = line_of(&picket_token_file::read_text(path)?, &first.key).map(|n| format!(" line {n}:")).unwrap_or_default();
+        let line = line_of(&picket_files::read_text(path)?, &first.key).map(|n| format!(" line {n}:")).unwrap_or_default();
         let more = if problems.len() > 1 { format!(" (and {} more: `picket config validate`)", problems.len() - 1) } else { String::new() };
         bail!("{}:{line} {first}{more}", path.display());
     }
@@ -51,7 +51,7 @@ fn text_of(path: &Path) -> anyhow::Result<String> {
     if size > FILE_BYTES_MAX {
         bail!("{}: {size} bytes, at most {FILE_BYTES_MAX} are read", path.display());
     }
-    picket_token_file::read_text(path).with_context(|| format!("{}: cannot be read", path.display()))
+    picket_files::read_text(path).with_context(|| format!("{}: cannot be read", path.display()))
 }
 
 fn parse_text(text: &str) -> anyhow::Result<Config> {

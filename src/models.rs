@@ -1,7 +1,7 @@
 //! Creates the language models that the configuration adds to the built-in reasoner.
 
 use anyhow::Context as _;
-use picket_adapters::model::{ApiKey, HttpModel, ModelSettings};
+use picket_models::{ApiKey, HttpModel, ModelSettings};
 use picket_core::config::{Compression, Config, ReasonerProvider, provider_of};
 use picket_diagnosis::compress::{self, Compressor};
 use picket_diagnosis::model::{Caps, Panel, Price, price_of};
@@ -36,7 +36,7 @@ pub fn panel(config: &Config, interval_ms: u64, variable: impl Fn(&str) -> Optio
             "" => None,
             // Comments in CA bundles may use any encoding, so read the bytes if the file is not valid text.
             path => Some(
-                picket_token_file::read_text(path)
+                picket_files::read_text(path)
                     .map(String::into_bytes)
                     .or_else(|_| std::fs::read(path))
                     .with_context(|| format!("{path}: cannot be read; it is named in diagnostics.models"))?,

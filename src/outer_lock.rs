@@ -1,10 +1,10 @@
 //! Creates the outer lock that the configuration selects.
 
 use anyhow::Context as _;
-use picket_adapters::etcd::EtcdLock;
+use picket_etcd::EtcdLock;
 use picket_adapters::outer_lock::{Access, LockSettings};
 #[cfg(feature = "redis")]
-use picket_adapters::redis::{RedisLock, WEAK_GUARANTEE_WARNING};
+use picket_redis::{RedisLock, WEAK_GUARANTEE_WARNING};
 use picket_core::config::{Config, LockProvider};
 use picket_core::ports::{OuterGrant, OuterLock, PortResult};
 use picket_core::scope::Scope;
@@ -37,7 +37,7 @@ pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLocking<Config
         LockProvider::Etcd => {
             let endpoints = &locks.etcd.endpoints;
             tracing::info!(?endpoints, prefix = locks.key_prefix, "every claim needs an outer lock on etcd");
-            ConfiguredLock::Etcd(EtcdLock::new(endpoints, &Access::read(&locks.etcd.access)?, settings)?)
+            ConfiguredLock::Etcd(EtcdLock::new(locks.etcd.client, endpoints, &Access::read(&locks.etcd.access)?, settings)?)
         }
         LockProvider::Redis => redis(config, settings).context("orchestration.distributed_locks.provider: redis")?,
     };

@@ -4,7 +4,7 @@
 use crate::side_files;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
-use picket_adapters::nats::JetStreamBus;
+use picket_nats::JetStreamBus;
 use picket_adapters::work_report::{BusReporter, measure};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Config;
@@ -53,7 +53,7 @@ pub fn reporter(wiring: &Wiring, part: Part, bus: Option<JetStreamBus>) -> BusRe
         async move {
             match bus {
                 Some(bus) => Ok(bus),
-                None => JetStreamBus::connect(&url, picket_adapters::nats::StreamSettings::default()).await,
+                None => JetStreamBus::connect(&url, picket_nats::StreamSettings::default()).await,
             }
         }
     })

@@ -2,7 +2,7 @@
 //! Prometheus sends its samples to Picket.
 
 use crate::wiring;
-use picket_adapters::prometheus::{HttpTransport, Reply, Transport};
+use picket_prometheus::{HttpTransport, Reply, Transport};
 use picket_core::config::Cluster;
 use picket_core::ports::{PortError, PortResult};
 use picket_detection::exporters::series_read;

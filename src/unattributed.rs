@@ -1,6 +1,6 @@
 //! Counts telemetry that belongs to no workload for `/metrics`, and publishes it with a fix for `picket doctor` and the dashboard.
 
-use picket_adapters::nats::JetStreamBus;
+use picket_nats::JetStreamBus;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus as _, PortResult};
 use picket_core::signal::clean_token;

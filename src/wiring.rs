@@ -3,14 +3,14 @@
 use picket_core::time::Clock;
 use anyhow::Context as _;
 use picket_adapters::clock::RunClock;
-use picket_adapters::nats::{JetStreamBus, StreamSettings};
+use picket_nats::{JetStreamBus, StreamSettings};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::{Cluster, Config};
 use picket_core::ids::{ClusterName, Principal};
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_kubernetes::{ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, client};
-use picket_token_file::TokenFile;
+use picket_files::TokenFile;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -134,7 +134,7 @@ const READ_TIMEOUT_MS: u64 = 10_000;
 fn api(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::Result<ApiObjects> {
     let ca_pem = match cluster.api_ca_file.as_str() {
         "" => None,
-        file => Some(picket_token_file::read_text(file).with_context(|| format!("{file}: cannot be read"))?),
+        file => Some(picket_files::read_text(file).with_context(|| format!("{file}: cannot be read"))?),
     };
     let access = ClusterAccess { url: cluster.api_url.clone(), token: String::new(), ca_pem };
     Ok(ApiObjects::new(client(&access)?, timeout_ms).with_token(TokenFile::open(token_file)?))
@@ -176,7 +176,7 @@ pub fn executor(cluster: &Cluster) -> anyhow::Result<KubernetesExecutor> {
 /// # Errors
 /// Returns an error if the file cannot be read.
 pub fn secret(file: &str) -> anyhow::Result<String> {
-    Ok(picket_token_file::read_text(file).with_context(|| format!("{file}: cannot be read"))?.trim().to_owned())
+    Ok(picket_files::read_text(file).with_context(|| format!("{file}: cannot be read"))?.trim().to_owned())
 }
 
 #[cfg(test)]

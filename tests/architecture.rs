@@ -5,36 +5,49 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The crates that an adapter for one external system may depend on.
+const ADAPTER: &[&str] = &["picket-core", "picket-files", "picket-http", "picket-adapters"];
+
 /// For each crate, the other picket crates that it may depend on (docs/architecture.md).
 const ALLOWED: &[(&str, &[&str])] = &[
     ("picket-core", &[]),
     ("picket-detection", &["picket-core"]),
     ("picket-diagnosis", &["picket-core", "picket-detection"]),
-    ("picket-pipeline", &["picket-core", "picket-detection", "picket-diagnosis"]),
-    ("picket-agent-sre", &["picket-core", "picket-detection", "picket-diagnosis", "picket-pipeline"]),
-    ("picket-agent-finops", &["picket-core", "picket-detection", "picket-diagnosis", "picket-pipeline"]),
-    ("picket-agent-secops", &["picket-core", "picket-detection", "picket-diagnosis", "picket-pipeline"]),
+    ("picket-cluster-control", &["picket-core", "picket-detection"]),
+    ("picket-agent-runtime", &["picket-core", "picket-detection"]),
+    ("picket-agent-sre", &["picket-core", "picket-agent-runtime"]),
+    ("picket-agent-finops", &["picket-core", "picket-detection", "picket-agent-runtime"]),
+    ("picket-agent-secops", &["picket-core", "picket-agent-runtime"]),
     // Used by every crate that reads a token, a certificate or another file that people write.
-    ("picket-token-file", &[]),
-    ("picket-adapters", &["picket-core", "picket-token-file"]),
+    ("picket-files", &[]),
+    ("picket-adapters", &["picket-core", "picket-files"]),
+    ("picket-http", &[]),
+    ("picket-etcd", ADAPTER),
+    ("picket-models", ADAPTER),
+    ("picket-nats", ADAPTER),
+    ("picket-otlp", ADAPTER),
+    ("picket-redis", ADAPTER),
+    ("picket-sqlite", ADAPTER),
+    ("picket-prometheus", &["picket-core", "picket-files", "picket-http", "picket-adapters", "picket-otlp"]),
+    ("picket-replay", &["picket-core", "picket-files", "picket-adapters", "picket-otlp"]),
     ("picket-inventory", &["picket-core"]),
-    ("picket-kubernetes", &["picket-core", "picket-inventory", "picket-token-file"]),
+    ("picket-kubernetes", &["picket-core", "picket-inventory", "picket-files"]),
     ("picket-embedding", &["picket-core"]),
     // Removes secrets from what it stores, as diagnosis does before it asks a model.
     ("picket-store", &["picket-core", "picket-diagnosis"]),
     ("picket-state-machine", &["picket-core"]),
     ("picket-rules", &["picket-core"]),
     ("picket-executor-conformance", &["picket-core"]),
-    ("picket-chatops", &["picket-core", "picket-token-file"]),
-    ("picket-gitops", &["picket-core", "picket-token-file"]),
-    ("picket-clouds", &["picket-core", "picket-token-file"]),
-    ("picket-coordinator", &["picket-core", "picket-state-machine", "picket-rules", "picket-coordinator-transport", "picket-token-file"]),
+    ("picket-chatops", &["picket-core", "picket-files", "picket-http"]),
+    ("picket-gitops", &["picket-core", "picket-files", "picket-http"]),
+    ("picket-clouds", &["picket-core", "picket-files", "picket-http"]),
+    ("picket-coordinator", &["picket-core", "picket-state-machine", "picket-rules", "picket-coordinator-transport", "picket-files"]),
     // Contains only the connection code and the few constants that clients and nodes share.
     ("picket-coordinator-transport", &[]),
     // Written from the protocol and not from the code, so that both do not
     // contain the same mistakes.
     ("picket-protocol-model", &[]),
-    ("picket-coordinator-client", &["picket-core", "picket-coordinator-transport", "picket-token-file"]),
+    ("picket-coordinator-client", &["picket-core", "picket-coordinator-transport", "picket-files"]),
     ("picket-coordinator-simulation", &["picket-core", "picket-state-machine", "picket-coordinator"]),
     // The checks must not depend on the code that they test. This crate uses the state
     // machine only for its settings.
@@ -42,9 +55,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "picket-coordinator-chaos",
         &["picket-core", "picket-state-machine", "picket-coordinator", "picket-coordinator-client", "picket-coordinator-transport"],
     ),
-    ("picket-dashboard-server", &["picket-core", "picket-coordinator-client"]),
+    ("picket-dashboard-page", &[]),
+    ("picket-dashboard-server", &["picket-core", "picket-dashboard-page", "picket-coordinator-client"]),
     ("picket-dashboard-ui", &["picket-core"]),
-    ("picket-evaluation", &["picket-core", "picket-detection", "picket-diagnosis", "picket-token-file"]),
+    ("picket-evaluation", &["picket-core", "picket-detection", "picket-diagnosis", "picket-files"]),
     ("picket-loadtest", &["picket-core"]),
     // Runs all roles as they are released, with a simulated cluster, so it needs their crates. No
     // released crate needs this one.
@@ -54,8 +68,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "picket-core",
             "picket-detection",
             "picket-diagnosis",
-            "picket-pipeline",
+            "picket-agent-runtime", "picket-cluster-control",
             "picket-adapters",
+            "picket-otlp",
             "picket-kubernetes",
             "picket-state-machine",
             "picket-coordinator-simulation",
@@ -71,7 +86,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 /// External crates that the pure crates may use. They only process data and do
 /// not read clocks or files.
 const PURE: &[&str] =
-    &["picket-core", "picket-detection", "picket-diagnosis", "picket-inventory", "picket-state-machine", "picket-pipeline", "picket-rules"];
+    &["picket-core", "picket-detection", "picket-diagnosis", "picket-inventory", "picket-state-machine", "picket-agent-runtime", "picket-cluster-control", "picket-rules"];
 const PURE_OUTSIDE: &[&str] = &[
     "cedar-policy",
     "ed25519-dalek",
@@ -280,4 +295,33 @@ fn every_file_belongs_to_a_module() {
     let root = root().canonicalize().expect("the repository exists");
     let dead: Vec<_> = rust_files().iter().filter_map(|f| f.canonicalize().ok()).filter(|f| !reached.contains(f)).collect();
     assert!(dead.is_empty(), "no crate compiles these files: {:?}", dead.iter().map(|f| f.strip_prefix(&root)).collect::<Vec<_>>());
+}
+
+#[test]
+fn only_shared_cluster_has_clients_that_can_write_to_a_cluster() {
+    let dependencies = dependencies();
+    let mut writers = 0;
+    for package in metadata()["packages"].as_array().expect("a list") {
+        let name = package["name"].as_str().expect("a name");
+        if ["kube", "aws-sigv4"].iter().any(|client| dependencies[name].contains(*client)) {
+            let manifest = Path::new(package["manifest_path"].as_str().expect("a path"));
+            assert!(manifest.starts_with(root().join("shared/cluster")), "{name} has a client for a cluster");
+            writers += 1;
+        }
+    }
+    assert_eq!(writers, 2, "Kubernetes and the clouds");
+}
+
+/// A crate's own `clippy.toml` replaces the workspace's, so each pure crate needs the bans.
+#[test]
+fn pure_crates_ban_clocks() {
+    let metadata = metadata();
+    for name in PURE {
+        let package = metadata["packages"].as_array().expect("a list").iter().find(|package| package["name"] == *name).expect("a member");
+        let manifest = Path::new(package["manifest_path"].as_str().expect("a path"));
+        let bans = std::fs::read_to_string(manifest.with_file_name("clippy.toml")).expect(name);
+        for clock in ["SystemTime::now", "Instant::now"] {
+            assert!(bans.contains(clock), "{name} allows {clock}");
+        }
+    }
 }

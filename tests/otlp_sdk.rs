@@ -2,8 +2,8 @@
 //! that they arrive in JetStream.
 
 use picket_adapters::clock::RunClock;
-use picket_adapters::nats::{JetStreamBus, StreamSettings, server};
-use picket_adapters::otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
+use picket_nats::{JetStreamBus, StreamSettings, server};
+use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
 use picket_core::ports::{Bus, Subscription};
 use picket_core::signal::{LogRecord, MetricPoint, MetricValue, Signal, Span, SpanKind};
 use std::collections::BTreeMap;

@@ -105,7 +105,7 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
         return Err(bad("it is not among the peers; add its own address to them".to_owned()));
     }
     let ca_path = config.pki_dir.join("ca.pem");
-    let ca = picket_token_file::read_text(&ca_path).map_err(|error| PkiError::Io { path: ca_path, error })?;
+    let ca = picket_files::read_text(&ca_path).map_err(|error| PkiError::Io { path: ca_path, error })?;
     if config.settings.demonstration != pki::is_demonstration(&ca)? {
         let real = config.settings.demonstration;
         let (is, says) = if real { ("a real one", "demonstration") } else { ("for demonstrations", "production") };

@@ -123,7 +123,7 @@ pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
 fn issuer(dir: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
     let read = |name: &str| {
         let path = dir.join(name);
-        picket_token_file::read_text(&path).map_err(|error| PkiError::Io { path, error })
+        picket_files::read_text(&path).map_err(|error| PkiError::Io { path, error })
     };
     let failed = |error| PkiError::Certificate { who: "the CA".to_owned(), error };
     let key = KeyPair::from_pem(&read("ca.key")?).map_err(failed)?;
@@ -222,7 +222,7 @@ pub fn is_demonstration(ca_pem: &str) -> Result<bool, PkiError> {
 }
 
 fn hex_key(path: &Path) -> Result<[u8; 32], PkiError> {
-    let text = picket_token_file::read_text(path).map_err(|error| PkiError::Io { path: path.to_owned(), error })?;
+    let text = picket_files::read_text(path).map_err(|error| PkiError::Io { path: path.to_owned(), error })?;
     let bytes = hex::decode(text.trim()).map_err(|_| PkiError::Key(path.to_owned()))?;
     bytes.try_into().map_err(|_| PkiError::Key(path.to_owned()))
 }
@@ -315,7 +315,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         init_demo(&dir.path().join("demo"), &[], &[]).unwrap();
         init(&dir.path().join("real"), &[], &[]).unwrap();
-        let ca = |name: &str| picket_token_file::read_text(dir.path().join(name).join("ca.pem")).unwrap();
+        let ca = |name: &str| picket_files::read_text(dir.path().join(name).join("ca.pem")).unwrap();
         assert!(is_demonstration(&ca("demo")).unwrap());
         assert!(!is_demonstration(&ca("real")).unwrap());
         assert!(is_demonstration("not a certificate").is_err());

@@ -41,7 +41,7 @@ impl Identity {
     /// Returns an error if a file is missing or contains no PEM data.
     pub fn read(dir: &Path, principal: &Principal) -> Result<Self, TlsError> {
         let bad = |path: &Path, why: String| TlsError::File { path: path.to_owned(), why };
-        let text = |path: &Path| picket_token_file::read_text(path).map_err(|e| bad(path, e.to_string()));
+        let text = |path: &Path| picket_files::read_text(path).map_err(|e| bad(path, e.to_string()));
         let certificates = |path: &Path| -> Result<Vec<CertificateDer<'static>>, TlsError> {
             let found = CertificateDer::pem_slice_iter(text(path)?.as_bytes())
                 .collect::<Result<Vec<_>, _>>()

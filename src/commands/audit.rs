@@ -2,7 +2,7 @@
 
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use picket_adapters::sqlite::SqliteAuditLog;
+use picket_sqlite::SqliteAuditLog;
 use picket_core::ports::AuditLog as _;
 use std::path::PathBuf;
 

@@ -107,7 +107,7 @@ fn begin(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
     // is recorded as responsible must still belong to this mesh.
     Identity::read(wiring.pki(), &by).with_context(|| format!("{by} needs a certificate to restore a backup"))?;
     let address = wiring.config.mesh.coordinators.get(&id).with_context(|| format!("mesh.coordinators has no node {id}"))?;
-    let ca = picket_token_file::read_text(wiring.pki().join("ca.pem")).with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
+    let ca = picket_files::read_text(wiring.pki().join("ca.pem")).with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
     let default_dir = || PathBuf::from(&wiring.config.mesh.data_dir).join(format!("coordinator-{id}"));
     let group = NewGroup {
         id,

@@ -37,7 +37,7 @@ pub fn run(command: &ConfigCommand) -> anyhow::Result<ExitCode> {
 
 fn validate(file: &PathBuf, json: bool) -> anyhow::Result<ExitCode> {
     let config = config_file::parse(file)?;
-    let text = picket_token_file::read_text(file)?;
+    let text = picket_files::read_text(file)?;
     let problems = config.problems();
     let rows: Vec<_> = problems.iter().map(|p| (config_file::line_of(&text, &p.key), p)).collect();
     let beside = side_files::problems(&config);

@@ -202,7 +202,7 @@ async fn add(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<AddSumm
     for RunbookFile { id, path, source } in found {
         bar.inc(1);
         let text =
-            match picket_token_file::read_text(&path).context("could not be read").and_then(|text| Ok(read(files::name(&path), &text)?)) {
+            match picket_files::read_text(&path).context("could not be read").and_then(|text| Ok(read(files::name(&path), &text)?)) {
                 Ok(text) => text,
                 Err(error) => {
                     bar.suspend(|| eprintln!("{source}: {error:#}"));

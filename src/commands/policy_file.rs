@@ -17,7 +17,7 @@ use std::path::Path;
 /// Returns an error with the key, and with the line if it is known.
 pub fn read(path: &Path) -> anyhow::Result<Policy> {
     let name = path.display();
-    let text = picket_token_file::read_text(path).with_context(|| format!("{name}: cannot be read"))?;
+    let text = picket_files::read_text(path).with_context(|| format!("{name}: cannot be read"))?;
     let value: Value =
         serde_saphyr::from_str(&text).map_err(|error| anyhow::anyhow!("{name}: neither YAML nor JSON: {}", first_line(&error)))?;
     if let Some(problem) = find_selector_problem(&text) {

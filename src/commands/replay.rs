@@ -4,9 +4,9 @@
 use crate::roles::agent::{profile, retriever};
 use crate::roles::pager::Pager;
 use picket_adapters::clock::RunClock;
-use picket_adapters::nats::{JetStreamBus, StreamSettings, server};
-use picket_adapters::otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
-use picket_adapters::replay::{ReplayProgress, Recording, Target, open, play};
+use picket_nats::{JetStreamBus, StreamSettings, server};
+use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
+use picket_replay::{ReplayProgress, Recording, Target, open, play};
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ledger::EntryState;

@@ -38,7 +38,7 @@ pub fn is_rules_file(file: &Path) -> bool {
 }
 
 fn read(file: &Path) -> anyhow::Result<(String, RuleSet)> {
-    let text = picket_token_file::read_text(file).with_context(|| format!("{}: cannot be read", file.display()))?;
+    let text = picket_files::read_text(file).with_context(|| format!("{}: cannot be read", file.display()))?;
     let set = RuleSet::read(&text, 0).with_context(|| file.display().to_string())?;
     Ok((text, set))
 }
@@ -90,7 +90,7 @@ impl AgentRules {
 /// # Errors
 /// Returns an error if there is no question in it, or if the rules cannot be read.
 pub async fn explain(wiring: &Wiring, question: &str, files: &[(AgentKind, std::path::PathBuf)], json: bool) -> anyhow::Result<()> {
-    let question = match picket_token_file::read_text(question) {
+    let question = match picket_files::read_text(question) {
         Ok(text) => question_in(&text).with_context(|| format!("{question}: neither a rule query nor a ledger entry"))?,
         Err(_) => {
             let entries = super::user_client(wiring)?.entries(ENTRIES_MAX).await?;

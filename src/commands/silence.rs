@@ -4,7 +4,7 @@
 use super::table;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use picket_adapters::nats::JetStreamBus;
+use picket_nats::JetStreamBus;
 use picket_chatops::answers::silence::Proposal;
 use picket_chatops::answers::silence_requests::SilenceRequest;
 use picket_coordinator::tls::Identity;

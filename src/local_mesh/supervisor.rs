@@ -2,7 +2,7 @@
 
 use crate::roles::SUPERVISED_VARIABLE;
 use anyhow::{Context as _, bail};
-use picket_adapters::nats::server::{self, NatsChild};
+use picket_nats::server::{self, NatsChild};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

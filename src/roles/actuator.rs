@@ -9,7 +9,7 @@ use crate::outer_lock;
 use crate::parts;
 use crate::wiring::{Wiring, executor};
 use picket_adapters::journal::FileJournal;
-use picket_adapters::sqlite::SqliteAuditLog;
+use picket_sqlite::SqliteAuditLog;
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;

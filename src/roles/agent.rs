@@ -1,7 +1,7 @@
 //! `picket agent --kind sre|finops|secops`: diagnoses incidents and proposes actions. It has no
 //! write access to any cluster.
 
-use picket_adapters::model::HttpModel;
+use picket_models::HttpModel;
 use super::pager::Pager;
 use crate::counted::Counted;
 use crate::parts;

@@ -2,7 +2,7 @@
 //! process exits when its supervisor is gone, and stops the server.
 
 use anyhow::bail;
-use picket_adapters::nats::server;
+use picket_nats::server;
 use std::path::PathBuf;
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 use crate::wiring::Wiring;
 use crate::{pages, parts, side_files};
 use anyhow::Context as _;
-use picket_adapters::nats::JetStreamBus;
-use picket_adapters::otlp::service_of_alert;
+use picket_nats::JetStreamBus;
+use picket_otlp::service_of_alert;
 use picket_chatops::answers::answerer::Pace;
 use picket_chatops::approver::PerPerson;
 use picket_chatops::people::PersonName;

@@ -81,7 +81,7 @@ async fn measure_work(node: &NodeHandle) {
 pub async fn run(wiring: &Wiring, id: u64, join: bool, compressed_day_s: Option<f64>) -> anyhow::Result<()> {
     let peers = wiring.config.mesh.coordinators.clone();
     let listen = peers.get(&id).with_context(|| format!("mesh.coordinators has no node {id}"))?.clone();
-    let ca = picket_token_file::read_text(wiring.pki().join("ca.pem")).with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
+    let ca = picket_files::read_text(wiring.pki().join("ca.pem")).with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
     let demonstration = pki::is_demonstration(&ca)?;
     let mut settings = settings(&wiring.config, demonstration);
     if let Some(day_s) = compressed_day_s {

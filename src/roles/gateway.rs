@@ -3,12 +3,12 @@
 use crate::parts;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
-use picket_adapters::otlp::{BusIngestor, GatewayConfig, ServerCertificate, TokenGrant, serve};
+use picket_otlp::{BusIngestor, GatewayConfig, ServerCertificate, TokenGrant, serve};
 use picket_core::config::ProbeDepth;
 use picket_core::parts::Part;
 use picket_core::ports::{PortError, PortResult, TelemetryIngestor, WorkReporter};
 use picket_core::signal::SignalBatch;
-use picket_token_file::TokenFile;
+use picket_files::TokenFile;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use crate::observer_reader::ObserverReader;
 use crate::prometheus::PrometheusConnection;
 use crate::wiring::Wiring;
 use crate::{pages, parts};
-use picket_adapters::prometheus;
+use picket_prometheus;
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_detection::exporters::sampled_by_query;

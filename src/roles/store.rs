@@ -4,7 +4,7 @@
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use futures::StreamExt as _;
-use picket_adapters::nats::{IncomingQuestion, JetStreamBus};
+use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_coordinator::tls::Identity;
 use picket_core::config::VectorDb;
 use picket_core::ports::Coordinator;

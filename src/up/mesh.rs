@@ -8,7 +8,7 @@ use crate::prometheus::remote_write_stanza;
 use crate::wiring::{CLOCK_VARIABLE, Wiring};
 use anyhow::{Context as _, bail};
 use picket_adapters::clock::RunClock;
-use picket_adapters::nats::server;
+use picket_nats::server;
 use picket_coordinator::pki;
 use picket_core::config::{Cluster, Config};
 use picket_core::ids::{AgentKind, Principal};
@@ -195,7 +195,7 @@ impl Mesh {
         supervisor.start("agents", &["agent"])?;
         make_current(&folder)?;
         let (collector_file, sdk_file) = (folder.join("collector.yaml"), folder.join("sdk.env"));
-        let ingest_token = picket_token_file::read_text(folder.join(INGEST_TOKEN))?;
+        let ingest_token = picket_files::read_text(folder.join(INGEST_TOKEN))?;
         let (gateway, ingest_token) = (&wiring.config.mesh.otlp_http_listen, ingest_token.trim());
         write_secret(&collector_file, &collector_stanza(gateway, ingest_token))?;
         write_secret(&sdk_file, &sdk_variables(gateway, ingest_token))?;

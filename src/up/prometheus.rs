@@ -1,7 +1,7 @@
 //! Finds the Prometheus of a cluster by the labels and names that common installations give its Service.
 
 use crate::prometheus::PrometheusConnection;
-use picket_adapters::prometheus::Prometheus;
+use picket_prometheus::Prometheus;
 use picket_kubernetes::{ApiObjects, Kind, Objects, ServiceAddress};
 use serde_json::Value;
 use std::time::Duration;

@@ -40,7 +40,7 @@ pub const ALERTMANAGER: Package =
 pub const GIT: Package = Package { program: "git", debian: "git", why: "changes by commits" };
 /// The server for the test of commits over SSH.
 pub const SSHD: Package = Package { program: "sshd", debian: "openssh-server", why: "the test of commits over ssh" };
-pub const CURL: Package = Package { program: "curl", debian: "curl", why: "fetching the embedding model" };
+pub const PROTOC: Package = Package { program: "protoc", debian: "protobuf-compiler", why: "the gRPC client for etcd" };
 /// Gives processes their own networks, so that a test can separate them.
 pub const IPROUTE: Package = Package { program: "ip", debian: "iproute2", why: "partitions in the coordinator's chaos test" };
 

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// stay off until a test turns one on. A second build without them would take as long as the first,
 /// because almost everything depends on the packages that contain them.
 const PRODUCT: &[&str] =
-    &["--workspace", "--exclude", "picket-dashboard-ui", "--exclude", "xtask", "--features", "picket-mesh-simulation/planted-faults"];
+    &["--workspace", "--exclude", "picket-dashboard-ui", "--exclude", "xtask", "--features", "picket-mesh-simulation/planted-faults,picket/etcd-client"];
 /// xtask is built separately, so that its dependencies have the same features as in the build of
 /// `cargo xtask` and are not compiled again.
 const XTASK: &[&str] = &["--package", "xtask"];
@@ -41,7 +41,10 @@ const CPU_BOUND: &[&str] = &[
     "loadtest/simulation/mesh/tests/mesh_seeds.rs",
     "loadtest/simulation/coordinator/tests/seeds.rs",
     "tests/chaos/tests/fuzz_requests.rs",
-    "shared/adapters/src/lib.rs",
+    "shared/embedding/src/lib.rs",
+    "shared/embedding/tests/grounding.rs",
+    "loadtest/evaluation/tests/public_sets/main.rs",
+    "agents/runtime/tests/recorded/main.rs",
     "coordinator/state_machine/tests/planted.rs",
     "loadtest/simulation/coordinator/tests/planted_faults.rs",
     "tests/protocol_model/tests/protocol/main.rs",
@@ -111,7 +114,7 @@ pub fn test(thorough: bool) -> Result<()> {
         packages::CHROMIUM,
         packages::NODE,
         packages::NPM,
-        packages::CURL,
+        packages::PROTOC,
         packages::PYTHON,
         packages::IPROUTE,
     ])?;

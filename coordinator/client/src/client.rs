@@ -140,7 +140,7 @@ impl CoordinatorClient {
     pub fn from_pki_dir(dir: &Path, principal: &Principal, endpoints: Vec<String>) -> PortResult<Self> {
         let read = |name: String| {
             let path = dir.join(name);
-            picket_token_file::read_text(&path).map_err(|e| PortError::NotFound { what: format!("{} ({e})", path.display()) })
+            picket_files::read_text(&path).map_err(|e| PortError::NotFound { what: format!("{} ({e})", path.display()) })
         };
         let stem = principal.file_stem();
         Self::connect(ClientConfig {

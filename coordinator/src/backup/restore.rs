@@ -122,7 +122,7 @@ pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, Restor
 
 fn read_ca(group: &NewGroup) -> Result<String, PkiError> {
     let path = group.pki_dir.join("ca.pem");
-    picket_token_file::read_text(&path).map_err(|error| PkiError::Io { path, error })
+    picket_files::read_text(&path).map_err(|error| PkiError::Io { path, error })
 }
 
 fn has_entries(dir: &std::path::Path) -> Result<bool, LogError> {

@@ -22,7 +22,7 @@ const BYTES_MAX: u64 = 4096;
         if bytes.len() as u64 > BYTES_MAX {
             return Err(refused("it is longer than 4096 bytes; the file must contain only the token"));
         }
-        let text = picket_token_file::text::decode(&bytes).map_err(|why| refused(&format!("it {why}")))?;
+        let text = picket_files::text::decode(&bytes).map_err(|why| refused(&format!("it {why}")))?;
         let text = text.trim();
         if text.is_empty() {
             return Err(refused("it is empty"));

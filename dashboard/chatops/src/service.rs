@@ -37,7 +37,7 @@ use crate::teams::delivery::TeamsDelivery;
 use picket_core::ids::ClusterName;
 use picket_core::parts::PartsView;
 use picket_core::ports::{Bus, Coordinator, PortError, PortResult, WorkReporter};
-use picket_token_file::TokenFile;
+use picket_files::TokenFile;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;

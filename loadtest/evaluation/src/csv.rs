@@ -1,7 +1,7 @@
 //! Reads the tables of data sets. Errors name the line that is wrong.
 
 use crate::DatasetError;
-use picket_token_file::table::{Table as Cells, TableError};
+use picket_files::table::{Table as Cells, TableError};
 use std::path::{Path, PathBuf};
 
 /// The cells of a table as text, including the header row.
@@ -18,7 +18,7 @@ pub(crate) struct Table {
 impl Table {
     /// Reads a file. Every row must have as many cells as the first.
     pub fn read(path: &Path) -> Result<Self, DatasetError> {
-        let text = picket_token_file::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })?;
+        let text = picket_files::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })?;
         Self::parse(path, &text)
     }
 

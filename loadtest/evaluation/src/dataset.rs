@@ -75,7 +75,7 @@ pub fn unpacked_text(path: &Path) -> Result<String, DatasetError> {
         // without the right extension.
         bytes = output(Command::new(tool).arg("-dc").stdin(file), tool, path)?;
     }
-    let text = picket_token_file::text::decode(&bytes).map(Into::into);
+    let text = picket_files::text::decode(&bytes).map(Into::into);
     text.map_err(|error| DatasetError::Malformed { path: path.to_owned(), line: 0, why: error.to_string() })
 }
 

@@ -3,7 +3,7 @@
 use crate::action::Digest;
 use crate::facts::{ClusterFacts, ServiceFacts};
 use crate::ids::{ClusterName, ServiceId};
-use crate::ports::Readings;
+use crate::ports::{PortError, PortResult, Readings};
 use crate::signal::clean_token;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -72,4 +72,17 @@ pub struct PublishedService {
     pub facts: Option<ServiceFacts>,
     /// The readings from the cluster's API.
     pub readings: Readings,
+}
+
+/// Checks that a topic consists of tokens of letters, digits, `-` and `_`, joined by dots.
+///
+/// # Errors
+/// Returns `Refused` if the topic is invalid.
+pub fn validate(topic: &str) -> PortResult<()> {
+    let token = |token: &str| !token.is_empty() && token.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
+    if topic.len() <= 255 && topic.split('.').all(token) {
+        return Ok(());
+    }
+    let why = "a topic must consist of dot-separated tokens of letters, digits, - and _, and have at most 255 bytes".to_owned();
+    Err(PortError::refused(format!("topic `{topic}`"), why))
 }

@@ -5,7 +5,7 @@ use super::with_timeout;
 use super::report::Check;
 use crate::prometheus::PrometheusConnection;
 use crate::wiring;
-use picket_adapters::prometheus::Prometheus;
+use picket_prometheus::Prometheus;
 use picket_core::config::Cluster;
 use picket_core::ports::ClusterReader as _;
 use picket_kubernetes::Enforcement;

@@ -6,7 +6,7 @@ use super::report::Check;
 use crate::commands::{db, person};
 use crate::unattributed::{self, Sender};
 use crate::wiring::Wiring;
-use picket_adapters::nats::JetStreamBus;
+use picket_nats::JetStreamBus;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ports::Coordinator as _;

@@ -5,7 +5,7 @@ use super::report::Check;
 use crate::parts;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
-use picket_adapters::nats::JetStreamBus;
+use picket_nats::JetStreamBus;
 use picket_core::parts::{Part, PartReport, PartState, HealthTracker, PartHealth, span};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;

@@ -13,7 +13,7 @@ mod incidents;
 mod outage;
 mod spans;
 
-use picket_adapters::otlp::normalise_json;
+use picket_otlp::normalise_json;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_detection::{DetectionSettings, Detector};

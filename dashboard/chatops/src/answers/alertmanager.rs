@@ -5,7 +5,7 @@ use crate::http::{Http, Reply};
 use picket_core::secret::Secret;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
-use picket_token_file::TokenFile;
+use picket_files::TokenFile;
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::{Value, json};

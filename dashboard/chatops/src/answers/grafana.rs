@@ -8,7 +8,7 @@ use picket_core::secret::Secret;
 use crate::text::escaped;
 use picket_core::action::Digest;
 use picket_core::ports::{PortError, PortResult};
-use picket_token_file::TokenFile;
+use picket_files::TokenFile;
 use reqwest::Url;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! The bot token, either fixed or read from a file that may change.
 
 use picket_core::secret::Secret;
-use picket_token_file::TokenFile;
+use picket_files::TokenFile;
 use std::sync::Arc;
 
 #[derive(Clone, Debug)]

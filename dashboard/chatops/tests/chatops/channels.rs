@@ -18,7 +18,7 @@ use picket_chatops::teams::delivery::TeamsDelivery;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::ports::PortError;
-use picket_token_file::TokenFile;
+use picket_files::TokenFile;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;

@@ -117,7 +117,7 @@ fn content(path: &Path) -> Result<String, DatasetError> {
     if bytes.len() as u64 > FILE_MAX {
         return Err(malformed(format!("the file is longer than {FILE_MAX} bytes")));
     }
-    picket_token_file::text::decode(&bytes).map(Into::into).map_err(|error| malformed(error.to_string()))
+    picket_files::text::decode(&bytes).map(Into::into).map_err(|error| malformed(error.to_string()))
 }
 
 fn group(at: &LocatedValue<'_>) -> Result<Group, DatasetError> {

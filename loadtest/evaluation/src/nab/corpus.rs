@@ -83,7 +83,7 @@ impl Corpus {
 }
 
 fn text(path: &Path) -> Result<String, DatasetError> {
-    picket_token_file::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })
+    picket_files::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })
 }
 
 fn malformed(path: &Path, line: usize, why: String) -> DatasetError {

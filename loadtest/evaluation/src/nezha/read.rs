@@ -121,7 +121,7 @@ fn faults(set: &Dataset, day: &str, grid: &Grid) -> Result<Vec<Fault>, DatasetEr
     // The day is in the file's name, or otherwise in its times.
     let (mut named, mut timed) = (None, None);
     for path in set.files()?.into_iter().filter(|p| p.extension().is_some_and(|e| e == "json")) {
-        let text = picket_token_file::read_text(&path).map_err(|error| DatasetError::Io { path: path.clone(), error })?;
+        let text = picket_files::read_text(&path).map_err(|error| DatasetError::Io { path: path.clone(), error })?;
         let place = path.strip_prefix(set.folder()).unwrap_or(&path).to_string_lossy().contains(day);
         if place && named.is_none() {
             named = Some((path, text));

@@ -93,7 +93,7 @@ fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
 struct Target(String, String, String, f64, String);
 
 fn target(path: &Path) -> Result<Target, DatasetError> {
-    let text = picket_token_file::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })?;
+    let text = picket_files::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })?;
     let wrong = |line: usize, why: String| DatasetError::Malformed { path: path.to_owned(), line, why };
     let json: serde_json::Value = serde_json::from_str(&text).map_err(|e| wrong(e.line(), e.to_string()))?;
     let text = |at: &str| json.pointer(at).and_then(serde_json::Value::as_str).map(str::to_owned);

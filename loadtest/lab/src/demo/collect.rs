@@ -4,7 +4,7 @@ use super::layout::Layout;
 use super::recorder::{IncidentRecorder, read_truth};
 use crate::adjudicator::PhaseReport;
 use picket::wiring::Wiring;
-use picket_adapters::sqlite::SqliteAuditLog;
+use picket_sqlite::SqliteAuditLog;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::invariants::Invariant;
 use picket_core::ports::Coordinator as _;

@@ -3,7 +3,7 @@
 use super::layout::Layout;
 use crate::history::History;
 use crate::adjudicator::{PhaseReport, Adjudicator};
-use picket_adapters::nats::JetStreamBus;
+use picket_nats::JetStreamBus;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus as _, PortResult};

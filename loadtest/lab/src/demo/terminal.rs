@@ -4,7 +4,7 @@ use super::collect::DemoReport;
 use super::layout::Layout;
 use crate::score_table::ScoreTable;
 use indicatif::{ProgressBar, ProgressStyle};
-use picket_adapters::nats::JetStreamBus;
+use picket_nats::JetStreamBus;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, EntryId, IncidentId};

@@ -10,7 +10,7 @@ use picket::roles::agent::profile;
 use picket::roles::coordinator::compress_days;
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
-use picket_adapters::otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces};
+use picket_otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces};
 use picket_core::action::Digest;
 use picket_core::config::{Config, Span};
 use picket_core::coordination::Command;

@@ -19,7 +19,7 @@ pub(crate) async fn read_file(path: &std::path::Path) -> Result<String, String> 
         return Err(failed(&format_args!("{size} bytes are too many for a secret")));
     }
     let bytes = tokio::fs::read(path).await.map_err(|e| failed(&e))?;
-    Ok(picket_token_file::text::decode(&bytes).map_err(|e| failed(&e))?.trim().to_owned())
+    Ok(picket_files::text::decode(&bytes).map_err(|e| failed(&e))?.trim().to_owned())
 }
 
 #[cfg(test)]

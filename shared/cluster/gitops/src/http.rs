@@ -49,7 +49,7 @@ impl Api {
         let mut builder = picket_http::client_for(&base).timeout(timeout);
         if !ca_file.is_empty() {
             // CA bundles may contain comments in any encoding.
-            let pem = picket_token_file::read_text(ca_file).map(String::into_bytes).or_else(|_| std::fs::read(ca_file));
+            let pem = picket_files::read_text(ca_file).map(String::into_bytes).or_else(|_| std::fs::read(ca_file));
             let pem = pem.map_err(|e| format!("{ca_file}: cannot be read: {e}"))?;
             let roots = picket_http::ca_certificates(&pem).map_err(|e| format!("{ca_file}: {e}"))?;
             builder = builder.tls_certs_only(roots);
@@ -100,8 +100,8 @@ impl Api {
     async fn token(&self) -> PortResult<String> {
         let file = &self.token_file;
         let bytes = tokio::fs::read(file).await.map_err(|e| self.refused(&format!("{}: cannot be read: {e}", file.display())))?;
-        let text = picket_token_file::text::decode(&bytes).map_err(|e| self.refused(&format!("{}: {e}", file.display())))?;
-        let token = picket_token_file::word(&text).ok_or_else(|| self.refused(&format!("{}: it contains no token", file.display())))?;
+        let text = picket_files::text::decode(&bytes).map_err(|e| self.refused(&format!("{}: {e}", file.display())))?;
+        let token = picket_files::word(&text).ok_or_else(|| self.refused(&format!("{}: it contains no token", file.display())))?;
         Ok(token.to_owned())
     }
 

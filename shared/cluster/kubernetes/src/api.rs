@@ -9,7 +9,7 @@ use kube::core::WatchEvent;
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
 use picket_inventory::{ContainerLog, one_line};
-use picket_token_file::TokenFile;
+use picket_files::TokenFile;
 use serde_json::{Value, json};
 use std::future::Future;
 use std::pin::Pin;

@@ -108,7 +108,7 @@ impl Kubeconfig {
     fn cause(&self, error: &str) -> String {
         let first = error.lines().next().unwrap_or_default().replace("error: ", "");
         let Some(file) = &self.file else { return first };
-        let text = picket_token_file::read_text(file).unwrap_or_default();
+        let text = picket_files::read_text(file).unwrap_or_default();
         let space = text.lines().position(|line| line.contains('\u{a0}')).filter(|_| first.contains("line "));
         let space = space.map(|line| format!("; line {} has a no-break space, which YAML does not treat as whitespace", line + 1));
         format!("{}: {first}{}", file.display(), space.unwrap_or_default())

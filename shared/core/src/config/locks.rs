@@ -56,11 +56,29 @@ pub struct EtcdServers {
     pub endpoints: Vec<String>,
     /// Credentials and TLS settings.
     pub access: ServerAccess,
+    /// `json`, the default, uses etcd's JSON gateway. `grpc` needs a build with the feature `etcd-client`.
+    #[serde(skip_serializing_if = "EtcdClient::is_default")]
+    pub client: EtcdClient,
+}
+
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum EtcdClient {
+    #[default]
+    Json,
+    Grpc,
+}
+
+impl EtcdClient {
+    /// Written configurations omit the default, so that earlier releases can read them.
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl Default for EtcdServers {
     fn default() -> Self {
-        Self { endpoints: vec!["http://127.0.0.1:2379".to_owned()], access: ServerAccess::default() }
+        Self { endpoints: vec!["http://127.0.0.1:2379".to_owned()], access: ServerAccess::default(), client: EtcdClient::default() }
     }
 }
 

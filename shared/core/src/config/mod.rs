@@ -11,7 +11,7 @@ mod timing;
 mod validate;
 
 pub use duration::Span;
-pub use locks::{DistributedLocks, EtcdServers, LockProvider, RedisServer, ServerAccess};
+pub use locks::{DistributedLocks, EtcdClient, EtcdServers, LockProvider, RedisServer, ServerAccess};
 pub use mesh::{Cluster, Mesh};
 pub use models::{ModelPrice, ModelServer, Models, provider_of};
 pub use protected::Protected;

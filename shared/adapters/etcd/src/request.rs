@@ -1,0 +1,109 @@
+//! The requests that the lock sends to etcd, independent of their encoding.
+
+use sha2::{Digest as _, Sha256};
+use std::time::Duration;
+
+/// The gRPC status codes that the lock distinguishes. The JSON gateway uses them too.
+pub(super) mod code {
+    pub const DEADLINE_EXCEEDED: i64 = 4;
+    pub const NOT_FOUND: i64 = 5;
+    pub const RESOURCE_EXHAUSTED: i64 = 8;
+    pub const FAILED_PRECONDITION: i64 = 9;
+    pub const UNAVAILABLE: i64 = 14;
+    pub const UNAUTHENTICATED: i64 = 16;
+}
+
+/// The key and the lease of one holder for one scope.
+pub(super) struct HolderKey<'a> {
+    /// The keys of all clients that want the scope begin with this.
+    pub prefix: Vec<u8>,
+    /// The prefix and the lease in hex, as etcd's own clients name their keys.
+    pub key: Vec<u8>,
+    /// Derived from scope and holder, so that a retry finds the lease of a request whose response was lost.
+    pub lease: i64,
+    pub holder: &'a str,
+}
+
+impl<'a> HolderKey<'a> {
+    pub fn new(scope_key: &str, holder: &'a str) -> Self {
+        let prefix = format!("{scope_key}/").into_bytes();
+        let hash = Sha256::new().chain_update(&prefix).chain_update([0]).chain_update(holder).finalize();
+        let mut first = [0; 8];
+        first.copy_from_slice(&hash[..8]);
+        // Lease ids are positive.
+        let lease = (i64::from_be_bytes(first) & i64::MAX).max(1);
+        let key = [prefix.as_slice(), format!("{lease:x}").as_bytes()].concat();
+        Self { prefix, key, lease, holder }
+    }
+
+    /// Returns the end of the range of all keys with the prefix. `0` follows `/` in ASCII.
+    pub fn range_end(&self) -> Vec<u8> {
+        let mut end = self.prefix.clone();
+        end.pop();
+        end.push(b'0');
+        end
+    }
+}
+
+/// A request about a [`HolderKey`]. Each one is safe to repeat.
+#[derive(Copy, Clone)]
+pub(super) enum Request {
+    ReadOwner,
+    GrantLease { ttl_s: i64 },
+    RenewLease,
+    RevokeLease,
+    /// Creates the key if no key has its prefix.
+    CreateKey,
+    /// Deletes the key if it names the holder.
+    DeleteKey,
+}
+
+/// The oldest key with a prefix.
+pub(super) struct Owner {
+    pub key: Vec<u8>,
+    pub holder: Vec<u8>,
+    pub create_revision: i64,
+}
+
+impl Owner {
+    pub fn is(&self, key: &HolderKey<'_>) -> bool {
+        self.key == key.key && self.holder == key.holder.as_bytes()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Response {
+    pub owner: Option<Owner>,
+    /// The lease's time to live; not positive if the lease has expired.
+    pub ttl_s: i64,
+    /// The revision of a transaction whose condition was met.
+    pub revision: Option<i64>,
+}
+
+impl Response {
+    pub fn ttl_ms(&self) -> u64 {
+        u64::try_from(self.ttl_s).unwrap_or(0) * 1000
+    }
+}
+
+#[derive(Debug)]
+pub(super) enum CallError {
+    Status { code: i64, message: String },
+    NoResponse(String),
+}
+
+impl CallError {
+    pub fn timeout(endpoint: &str, after: Duration) -> Self {
+        Self::NoResponse(format!("{endpoint}: no response within {} ms", after.as_millis()))
+    }
+
+    /// Returns true if another member, or a retry, may succeed.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, Self::NoResponse(_) | Self::Status { code: code::DEADLINE_EXCEEDED | code::RESOURCE_EXHAUSTED | code::UNAVAILABLE, .. })
+    }
+
+    /// Tokens expire after some minutes, and when accounts change. etcd has no code for the second case.
+    pub fn is_expired_token(&self) -> bool {
+        matches!(self, Self::Status { code, message } if *code == code::UNAUTHENTICATED || message.contains("auth store is old"))
+    }
+}

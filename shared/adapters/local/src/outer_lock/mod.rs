@@ -1,0 +1,33 @@
+//! Code that all outer locks share: key names, local expiry tracking and server credentials.
+
+mod access;
+#[cfg(any(test, feature = "test-support"))]
+pub mod conformance;
+mod key;
+#[cfg(any(test, feature = "test-support"))]
+pub mod server_child;
+mod expiry;
+#[cfg(any(test, feature = "test-support"))]
+pub mod test_pki;
+
+pub use access::{Access, AccessError};
+pub use key::scope_key;
+pub use expiry::{Stopwatch, ExpiryTracker, stopwatch};
+
+use std::time::Duration;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct LockSettings {
+    /// The prefix of all keys, without a trailing slash.
+    pub key_prefix: String,
+    /// The timeout of one call, however many servers it tries.
+    pub call_timeout: Duration,
+    /// The allowance for clock drift between the server and this machine: the fraction (0..1) of each TTL that the holder does not rely on.
+    pub drift: f64,
+}
+
+impl Default for LockSettings {
+    fn default() -> Self {
+        Self { key_prefix: "picket/locks".to_owned(), call_timeout: Duration::from_secs(2), drift: 0.01 }
+    }
+}

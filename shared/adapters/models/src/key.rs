@@ -1,0 +1,94 @@
+//! API keys for model providers.
+
+use picket_core::config::{ModelServer, ReasonerProvider};
+use picket_files::{TokenFile, word};
+use std::fmt;
+use std::sync::Arc;
+
+/// `Debug` does not print the key.
+#[derive(Clone)]
+pub struct ApiKey(KeySource);
+
+#[derive(Clone)]
+enum KeySource {
+    Text(Arc<str>),
+    /// The file may change while Picket runs.
+    File(Arc<TokenFile>),
+}
+
+impl PartialEq for ApiKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.reveal() == other.reveal()
+    }
+}
+
+impl fmt::Debug for ApiKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ApiKey(hidden)")
+    }
+}
+
+/// The key file is unreadable or invalid.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}; the file is configured in diagnostics.models")]
+pub struct KeyError(#[from] picket_files::TokenFileError);
+
+impl ApiKey {
+    /// Reads the key from the configured file, or else from the environment through `variable`. Returns `None` if there is no key.
+    ///
+    /// # Errors
+    /// Returns an error if a file is configured but is unreadable or empty.
+    pub fn read(
+        server: &ModelServer,
+        provider: ReasonerProvider,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<Self>, KeyError> {
+        let path = &server.api_key_file;
+        if !path.is_empty() {
+            return Ok(Some(Self(KeySource::File(Arc::new(TokenFile::open(path)?)))));
+        }
+        let name = server.key_variable(provider);
+        Ok(if name.is_empty() { None } else { variable(name).and_then(|text| Self::of(&text)) })
+    }
+
+    /// Returns `None` if the text is not valid in an HTTP header.
+    #[must_use]
+    pub fn of(text: &str) -> Option<Self> {
+        word(text).map(|key| Self(KeySource::Text(key.into())))
+    }
+
+    /// Returns the secret. Use it only for the request header.
+    pub(super) fn reveal(&self) -> Arc<str> {
+        match &self.0 {
+            KeySource::Text(key) => key.clone(),
+            KeySource::File(file) => file.current(),
+        }
+    }
+
+    /// Returns whether the file now contains a key other than the refused one.
+    pub(super) fn is_renewed(&self, refused: &str) -> bool {
+        matches!(&self.0, KeySource::File(file) if file.in_place_of(refused).is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_key_from_file_or_environment_and_hides_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("key").to_string_lossy().into_owned();
+        std::fs::write(&path, "sk-hush\n").unwrap();
+        let named = ModelServer { api_key_file: path.clone(), ..ModelServer::default() };
+        let provider = ReasonerProvider::Openai;
+        let key = ApiKey::read(&named, provider, |_| None).unwrap().unwrap();
+        assert_eq!((&*key.reveal(), format!("{key:?}").contains("hush")), ("sk-hush", false));
+        std::fs::write(&path, "\n").unwrap();
+        assert!(ApiKey::read(&named, provider, |_| None).unwrap_err().to_string().contains("holds no token"));
+        let environment = |name: &str| (name == "OPENAI_API_KEY").then(|| "sk-env".to_owned());
+        assert_eq!(ApiKey::read(&ModelServer::default(), provider, environment).unwrap(), ApiKey::of("sk-env"));
+        assert_eq!(ApiKey::read(&ModelServer::default(), ReasonerProvider::Anthropic, environment).unwrap(), None);
+        assert_eq!(ApiKey::of("two\nlines"), None);
+    }
+}

@@ -1,0 +1,15 @@
+//! The bus on NATS JetStream. One file-backed stream holds telemetry, and another holds the latest value of each topic.
+
+mod bus;
+mod cursor;
+mod payload;
+mod questions;
+pub mod server;
+mod streams;
+#[cfg(test)]
+mod tests;
+mod topics;
+
+pub use bus::JetStreamBus;
+pub use questions::{IncomingQuestion, Questions};
+pub use streams::StreamSettings;

@@ -1,0 +1,191 @@
+//! Request handling that gRPC and HTTP share: authentication, the concurrency limit and publishing.
+
+use super::batches::Rejected;
+use super::gateway::{GatewayConfig, TokenGrant};
+use super::logs::normalise_logs;
+use super::metrics::normalise_metrics;
+use super::rejections::{Reason, Rejections};
+use super::traces::normalise_traces;
+use picket_adapters::clock::RunClock;
+use axum::http::header::{AUTHORIZATION, RETRY_AFTER};
+use axum::http::{HeaderMap, HeaderValue};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use opentelemetry_proto::tonic::collector::logs::v1::{ExportLogsPartialSuccess, ExportLogsServiceRequest, ExportLogsServiceResponse};
+use opentelemetry_proto::tonic::collector::metrics::v1::{
+    ExportMetricsPartialSuccess, ExportMetricsServiceRequest, ExportMetricsServiceResponse,
+};
+use opentelemetry_proto::tonic::collector::trace::v1::{ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse};
+use picket_core::action::Digest;
+use picket_core::ids::ClusterName;
+use picket_core::ports::{PortError, TelemetryIngestor};
+use picket_core::signal::SignalBatch;
+use picket_core::time::Timestamp;
+use picket_files::{TokenFile, word};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The retry delay for senders if the bus does not specify one.
+const RETRY_AFTER_MS: u64 = 2_000;
+
+/// The rejection of a whole request.
+#[derive(Debug)]
+pub(super) struct Refusal {
+    pub(super) reason: Reason,
+    pub(super) message: String,
+    pub(super) retry_after_ms: Option<u64>,
+}
+
+impl Refusal {
+    pub(super) fn new(reason: Reason, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into(), retry_after_ms: None }
+    }
+
+    /// Returns a retryable refusal for a request that timed out.
+    pub(super) fn too_slow(message: &str) -> Self {
+        Self::retry(Reason::TooSlow, message, RETRY_AFTER_MS)
+    }
+
+    fn retry(reason: Reason, message: impl Into<String>, retry_after_ms: u64) -> Self {
+        Self { reason, message: message.into(), retry_after_ms: Some(retry_after_ms) }
+    }
+
+    /// Returns the `Retry-After` header, or no header if a retry would not help.
+    pub(super) fn retry_after(&self) -> HeaderMap {
+        let wait = self.retry_after_ms.map(|wait_ms| (RETRY_AFTER, HeaderValue::from(wait_ms.div_ceil(1_000).max(1))));
+        wait.into_iter().collect()
+    }
+
+    fn of(error: &PortError) -> Self {
+        match error {
+            PortError::Full { retry_after_ms, .. } => Self::retry(Reason::Full, error.to_string(), *retry_after_ms),
+            PortError::Unavailable { .. } | PortError::Timeout { .. } => {
+                Self::retry(Reason::Unavailable, error.to_string(), RETRY_AFTER_MS)
+            }
+            _ => Self::new(Reason::Refused, error.to_string()),
+        }
+    }
+}
+
+/// The part of the gateway that both protocols share.
+#[derive(Debug)]
+pub(super) struct Intake<I> {
+    ingestor: Arc<I>,
+    /// Keyed by the token's digest, so that the timing of a lookup reveals nothing about a token.
+    grants: HashMap<String, TokenGrant>,
+    /// Tokens that are renewed while the gateway runs.
+    token_files: Vec<(Arc<TokenFile>, TokenGrant)>,
+    clock: RunClock,
+    requests: Arc<Semaphore>,
+    pub(super) body_max_bytes: usize,
+    pub(super) rejections: Arc<Rejections>,
+}
+
+impl<I: TelemetryIngestor> Intake<I> {
+    pub(super) fn new(config: &GatewayConfig, ingestor: Arc<I>) -> Self {
+        Self {
+            ingestor,
+            grants: config
+                .tokens
+                .iter()
+                .map(|(token, grant)| (Digest::of(word(token).unwrap_or(token).as_bytes()).0, grant.clone()))
+                .collect(),
+            token_files: config.token_files.clone(),
+            clock: config.clock,
+            requests: Arc::new(Semaphore::new(config.requests_max.max(1))),
+            body_max_bytes: config.body_max_bytes,
+            rejections: Arc::default(),
+        }
+    }
+
+    /// Authenticates the sender and reserves a slot for the request.
+    pub(super) fn admit(&self, headers: &HeaderMap) -> Result<(TokenGrant, OwnedSemaphorePermit), Refusal> {
+        let grant = request_token(headers).and_then(|token| self.grant(&Digest::of(token.as_bytes())));
+        let grant = grant.ok_or_else(|| {
+            let how =
+                "send `Authorization: Bearer TOKEN` with the token of your cluster, or the token as the password of basic authentication";
+            Refusal::new(Reason::Unauthenticated, how)
+        })?;
+        let slot = Arc::clone(&self.requests)
+            .try_acquire_owned()
+            .map_err(|_| Refusal::retry(Reason::Full, "too many requests at once", RETRY_AFTER_MS))?;
+        Ok((grant.clone(), slot))
+    }
+
+    fn grant(&self, shown: &Digest) -> Option<&TokenGrant> {
+        let of_file = || self.token_files.iter().find(|(file, _)| Digest::of(file.current().as_bytes()) == *shown);
+        self.grants.get(&shown.0).or_else(|| of_file().map(|(_, grant)| grant))
+    }
+
+    /// Returns the current event time, which is used for signals without a timestamp.
+    pub(super) fn now(&self) -> Timestamp {
+        self.clock.now()
+    }
+
+    /// Publishes an OTLP request on the bus. Returns the counts of invalid signals.
+    pub(super) async fn export<R: Export>(&self, grant: &TokenGrant, request: &R) -> Result<Rejected, Refusal> {
+        let (batches, rejected) = request.normalise(&grant.cluster, self.now());
+        self.publish(grant, batches).await?;
+        self.rejections.count(Reason::Invalid, rejected.count);
+        Ok(rejected)
+    }
+
+    pub(super) async fn publish(&self, grant: &TokenGrant, mut batches: Vec<SignalBatch>) -> Result<(), Refusal> {
+        if batches.is_empty() {
+            return Ok(());
+        }
+        for batch in &mut batches {
+            batch.replay = grant.replay;
+        }
+        let number = batches.len() as u64;
+        self.ingestor.ingest(batches).await.map_err(|error| Refusal::of(&error))?;
+        self.rejections.accepted(number);
+        Ok(())
+    }
+
+    /// Counts a refusal. Call this where the response is sent.
+    pub(super) fn count(&self, refusal: &Refusal) {
+        self.rejections.count(refusal.reason, 1);
+    }
+}
+
+/// Returns the bearer token or the password of basic authentication. Senders such as Falco cannot set headers, but can have a password in their URL.
+fn request_token(headers: &HeaderMap) -> Option<String> {
+    let (scheme, credentials) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    let credentials = credentials.trim();
+    if scheme.eq_ignore_ascii_case("bearer") {
+        return Some(credentials.to_owned());
+    }
+    let pair = STANDARD.decode(credentials).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    String::from_utf8(pair).ok()?.split_once(':').map(|(_, password)| password.trim().to_owned())
+}
+
+/// One of the three OTLP request types.
+pub(super) trait Export: prost::Message + Default + DeserializeOwned + Send + Sync + 'static {
+    type Response: prost::Message + Default + Serialize + Send + 'static;
+    fn normalise(&self, cluster: &ClusterName, received_at: Timestamp) -> (Vec<SignalBatch>, Rejected);
+    /// Sets `partial_success` only if signals were rejected.
+    fn response(rejected: &Rejected) -> Self::Response;
+}
+
+macro_rules! export {
+    ($request:ident, $response:ident, $partial:ident, $rejected:ident, $normalise:ident) => {
+        impl Export for $request {
+            type Response = $response;
+            fn normalise(&self, cluster: &ClusterName, received_at: Timestamp) -> (Vec<SignalBatch>, Rejected) {
+                $normalise(self, cluster, received_at)
+            }
+            fn response(rejected: &Rejected) -> $response {
+                let partial = $partial { $rejected: i64::try_from(rejected.count).unwrap_or(i64::MAX), error_message: rejected.message() };
+                $response { partial_success: (rejected.count > 0).then_some(partial) }
+            }
+        }
+    };
+}
+
+export!(ExportMetricsServiceRequest, ExportMetricsServiceResponse, ExportMetricsPartialSuccess, rejected_data_points, normalise_metrics);
+export!(ExportTraceServiceRequest, ExportTraceServiceResponse, ExportTracePartialSuccess, rejected_spans, normalise_traces);
+export!(ExportLogsServiceRequest, ExportLogsServiceResponse, ExportLogsPartialSuccess, rejected_log_records, normalise_logs);

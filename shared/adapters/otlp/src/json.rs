@@ -1,0 +1,109 @@
+//! Parses OTLP/JSON, in which senders may omit empty fields and add unknown ones.
+
+use super::accept::Export;
+use super::batches::Rejected;
+use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use picket_core::ids::ClusterName;
+use picket_core::signal::SignalBatch;
+use picket_core::time::Timestamp;
+use picket_files::text;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+use std::borrow::Cow;
+
+/// Decodes a body in any text encoding that editors and shells commonly use.
+pub(super) fn body_text(body: &[u8]) -> Result<Cow<'_, str>, String> {
+    text::decode(body).map_err(|error| format!("the body {error}"))
+}
+
+/// Parses a message. The generated types require some fields that the protocol lets senders omit, so a slower second attempt fills them in.
+pub(super) fn decode<M: DeserializeOwned>(body: &[u8]) -> Result<M, String> {
+    serde_json::from_slice(body).or_else(|_| {
+        let mut value: Value = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+        complete(&mut value);
+        serde_json::from_value(value).map_err(|error| error.to_string())
+    })
+}
+
+/// Adds the empty fields that the sender omitted.
+fn complete(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(complete),
+        Value::Object(fields) => {
+            for list in ["arrayValue", "kvlistValue"] {
+                fill(fields.get_mut(list), &[("values", json!([]))]);
+            }
+            if let Some(Value::Array(entities)) = fields.get_mut("entityRefs") {
+                let empty = [("schemaUrl", json!("")), ("type", json!("")), ("idKeys", json!([])), ("descriptionKeys", json!([]))];
+                entities.iter_mut().for_each(|entity| fill(Some(entity), &empty));
+            }
+            fields.values_mut().for_each(complete);
+        }
+        _ => {}
+    }
+}
+
+fn fill(value: Option<&mut Value>, fields: &[(&str, Value)]) {
+    if let Some(Value::Object(object)) = value {
+        for (name, empty) in fields {
+            object.entry(*name).or_insert_with(|| empty.clone());
+        }
+    }
+}
+
+/// Converts an OTLP/JSON request of any kind to the batches that the gateway would publish.
+///
+/// # Errors
+/// Returns a message if the request is invalid.
+pub fn normalise_json(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<(Vec<SignalBatch>, Rejected), String> {
+    let fields: Map<String, Value> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    let read = if fields.contains_key("resourceMetrics") {
+        normalise::<ExportMetricsServiceRequest>
+    } else if fields.contains_key("resourceSpans") {
+        normalise::<ExportTraceServiceRequest>
+    } else if fields.contains_key("resourceLogs") {
+        normalise::<ExportLogsServiceRequest>
+    } else {
+        return Err("no resourceMetrics, resourceSpans or resourceLogs".to_owned());
+    };
+    read(body, cluster, received_at)
+}
+
+fn normalise<R: Export>(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<(Vec<SignalBatch>, Rejected), String> {
+    Ok(decode::<R>(body)?.normalise(cluster, received_at))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::signal::Signal;
+
+    fn only(body: &str) -> Signal {
+        let (batches, rejected) = normalise_json(body.as_bytes(), &"east".into(), Timestamp(0)).unwrap();
+        assert_eq!((batches.len(), batches[0].signals.len(), rejected.count), (1, 1, 0));
+        batches[0].signals[0].clone()
+    }
+
+    #[test]
+    fn omitted_fields_default_to_empty() {
+        let span = r#""traceId":"5b8aa5a2d2c872e8321cf37308d69df2","spanId":"051581bf3cb55c13","name":"list","kind":2"#;
+        for (value, text) in [(r#""arrayValue":{}"#, "[]"), (r#""kvlistValue":{}"#, "{}")] {
+            let attributes = format!(r#"[{{"key":"products","value":{{{value}}}}}]"#);
+            let body = format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{{span},"attributes":{attributes}}}]}}]}}]}}"#);
+            let Signal::Span(span) = only(&body) else { panic!("a span") };
+            assert_eq!(span.attributes["products"], text);
+        }
+        let entities = r#"{"attributes":[{"key":"service.name","value":{"stringValue":"cart"}}],"entityRefs":[{"type":"service","idKeys":["service.name"]}]}"#;
+        let metric = r#"{"name":"queue.length","gauge":{"dataPoints":[{"timeUnixNano":"1796115600000000000","asInt":"7"}]}}"#;
+        let body = format!(r#"{{"resourceMetrics":[{{"resource":{entities},"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#);
+        assert_eq!(only(&body).resource().service.name, "cart");
+    }
+
+    #[test]
+    fn explains_invalid_request() {
+        let why = |body: &str| normalise_json(body.as_bytes(), &"east".into(), Timestamp(0)).unwrap_err();
+        assert!(why("{").contains("EOF") && why("{}").starts_with("no resourceMetrics"));
+    }
+}

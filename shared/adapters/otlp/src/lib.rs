@@ -1,0 +1,46 @@
+//! The gateway receives OTLP over gRPC and HTTP, remote write, alerts and security events, and passes normalised signals to an ingestor.
+//!
+//! Architecture invariant: the cluster comes from the sender's token; nothing in a payload can name it.
+
+mod accept;
+mod alert_subject;
+mod alertmanager;
+mod attributes;
+mod batches;
+mod body;
+mod events;
+mod exponential;
+mod falco;
+mod falco_line;
+mod falco_subject;
+mod gateway;
+mod grpc;
+mod http;
+mod ingestor;
+mod json;
+mod logs;
+mod metrics;
+mod names;
+mod points;
+mod rejections;
+mod remote_write;
+mod resource;
+mod size;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod traces;
+
+pub use alertmanager::service_of_alert;
+pub use batches::Batches;
+pub use batches::{BATCH_BYTES_MAX, BATCH_SIGNALS_MAX, Rejected};
+pub use falco::falco as normalise_falco;
+pub use gateway::{GatewayConfig, GatewayError, GatewayHandle, TokenGrant, serve};
+pub use ingestor::BusIngestor;
+pub use json::normalise_json;
+pub use logs::normalise_logs;
+pub use metrics::normalise_metrics;
+pub use rejections::{Reason, Rejections};
+pub use remote_write::normalise_samples;
+pub use tls::{CertificateError, ServerCertificate};
+pub use traces::normalise_traces;

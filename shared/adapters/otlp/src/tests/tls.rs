@@ -1,0 +1,97 @@
+use super::requests::one_gauge;
+use picket_adapters::clock::RunClock;
+use picket_adapters::in_memory::InMemoryBus;
+use crate::{BusIngestor, GatewayConfig, GatewayHandle, ServerCertificate, TokenGrant, serve};
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceResponse;
+use prost::Message as _;
+use rcgen::{CertificateParams, KeyPair};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const PROTOBUF: &str = "application/x-protobuf";
+
+/// Writes a certificate for `localhost` and its key to `dir`, and returns the certificate.
+fn certify(dir: &Path) -> reqwest::Certificate {
+    let key = KeyPair::generate().unwrap();
+    let certificate = CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    std::fs::write(dir.join("tls.key"), key.serialize_pem()).unwrap();
+    std::fs::write(dir.join("tls.pem"), certificate.pem()).unwrap();
+    reqwest::Certificate::from_pem(certificate.pem().as_bytes()).unwrap()
+}
+
+async fn gateway(dir: &Path) -> GatewayHandle {
+    drop(rustls::crypto::ring::default_provider().install_default());
+    let tokens = BTreeMap::from([("east-token".to_owned(), TokenGrant { cluster: "east".into(), replay: false })]);
+    let certificate = ServerCertificate::open(dir.join("tls.pem"), dir.join("tls.key")).unwrap();
+    let config = GatewayConfig { tls: Some(Arc::new(certificate)), ..GatewayConfig::local(tokens, RunClock::real()) };
+    serve(config, Arc::new(BusIngestor::new(Arc::new(InMemoryBus::default()), 64))).await.unwrap()
+}
+
+fn client(trusted: &reqwest::Certificate) -> reqwest::ClientBuilder {
+    reqwest::Client::builder().no_proxy().tls_certs_only([trusted.clone()]).timeout(Duration::from_secs(20))
+}
+
+async fn over_http(gateway: &GatewayHandle, trusted: &reqwest::Certificate) -> reqwest::Result<u16> {
+    let url = format!("https://localhost:{}/v1/metrics", gateway.http_addr.port());
+    let request = client(trusted).build()?.post(url).bearer_auth("east-token").header("content-type", PROTOBUF);
+    Ok(request.body(one_gauge().encode_to_vec()).send().await?.status().as_u16())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_protocols_require_tls() {
+    let dir = tempfile::tempdir().unwrap();
+    let certificate = certify(dir.path());
+    let gateway = gateway(dir.path()).await;
+    assert_eq!(over_http(&gateway, &certificate).await.unwrap(), 200);
+
+    let message = one_gauge().encode_to_vec();
+    let mut frame = vec![0];
+    frame.extend(u32::try_from(message.len()).unwrap().to_be_bytes());
+    frame.extend(message);
+    let url = format!("https://localhost:{}/opentelemetry.proto.collector.metrics.v1.MetricsService/Export", gateway.grpc_addr.port());
+    let request = client(&certificate).build().unwrap().post(url).bearer_auth("east-token").header("content-type", "application/grpc");
+    let answer = request.header("te", "trailers").body(frame).send().await.unwrap();
+    assert_eq!(answer.version(), reqwest::Version::HTTP_2, "as gRPC needs it");
+    let body = answer.bytes().await.unwrap();
+    assert_eq!(ExportMetricsServiceResponse::decode(&body[5..]).unwrap(), ExportMetricsServiceResponse::default());
+
+    let plain = reqwest::Client::builder().no_proxy().build().unwrap();
+    let url = format!("http://{}/healthz", gateway.http_addr);
+    assert!(plain.get(url).timeout(Duration::from_secs(20)).send().await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_certificate_is_served_and_a_broken_one_is_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = certify(dir.path());
+    let gateway = gateway(dir.path()).await;
+    std::fs::write(dir.path().join("tls.pem"), "half a certif").unwrap();
+    let mut beat = tokio::time::interval(Duration::from_millis(200));
+    let begun = Instant::now();
+    // Waits longer than the interval at which the gateway checks the files.
+    while begun.elapsed() < Duration::from_millis(1_500) {
+        beat.tick().await;
+        assert_eq!(over_http(&gateway, &first).await.unwrap(), 200, "the last one stays");
+    }
+    let second = certify(dir.path());
+    while !matches!(over_http(&gateway, &second).await, Ok(200)) {
+        assert!(begun.elapsed() < Duration::from_secs(30), "the new certificate is not served");
+        beat.tick().await;
+    }
+    assert!(over_http(&gateway, &first).await.is_err());
+}
+
+#[test]
+fn errors_name_invalid_file() {
+    let dir = tempfile::tempdir().unwrap();
+    certify(dir.path());
+    let (pem, key) = (dir.path().join("tls.pem"), dir.path().join("tls.key"));
+    let why = |pem: &Path, key: &Path| ServerCertificate::open(pem, key).unwrap_err().to_string();
+    assert!(why(&key, &key).contains("tls.key: contains no PEM certificate"));
+    assert!(why(&pem, &pem).contains("tls.pem: contains no PEM private key"));
+    assert!(why(&dir.path().join("none.pem"), &key).contains("none.pem: No such file"));
+    std::fs::write(&key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
+    assert!(why(&pem, &key).contains("tls.key: is not the key of"));
+}

@@ -1,0 +1,105 @@
+//! The query API over HTTP.
+
+use super::server::{Reply, SERVER, Transport};
+use picket_core::config::Cluster;
+use picket_core::ports::{PortError, PortResult};
+use picket_files::TokenFile;
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of a request, up to the last byte of the response.
+const DEADLINE: Duration = Duration::from_secs(15);
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+pub struct HttpTransport {
+    http: reqwest::Client,
+    /// The base URL, without credentials or a trailing slash.
+    address: String,
+    user: Option<(String, Option<String>)>,
+    token: Option<TokenFile>,
+}
+
+impl std::fmt::Debug for HttpTransport {
+    /// Omits the credentials.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HttpTransport").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+impl HttpTransport {
+    /// Creates a transport for the cluster's configured server, without connecting.
+    ///
+    /// # Errors
+    /// Returns `Refused` if the URL or the token file is invalid, or if the token would be sent unencrypted.
+    pub fn new(cluster: &Cluster) -> PortResult<Self> {
+        let refused = |key: &str, why: String| PortError::refused(SERVER, format!("{key}: {why}"));
+        let wrong = |why: String| refused("prometheus_url", why);
+        // Errors never quote the URL, because it may contain a password.
+        let mut url = reqwest::Url::parse(cluster.prometheus_url.trim()).map_err(|error| wrong(format!("invalid URL ({error})")))?;
+        if !matches!(url.scheme(), "http" | "https") || !url.has_host() {
+            return Err(wrong("it must begin with http:// or https:// and name a host".to_owned()));
+        }
+        if url.query().is_some() || url.fragment().is_some() {
+            return Err(wrong("it must end with the server's path, without `?` and `#`".to_owned()));
+        }
+        let user = (!url.username().is_empty()).then(|| (decoded(url.username()), url.password().map(decoded)));
+        // Both calls fail only for URLs without a host.
+        _ = url.set_username("");
+        _ = url.set_password(None);
+        let is_local = picket_http::is_loopback(&url);
+        let token = match cluster.prometheus_token_file.as_str() {
+            "" => None,
+            _ if user.is_some() => {
+                return Err(wrong("it contains a user name, but prometheus_token_file is also set: only one can be sent".to_owned()));
+            }
+            _ if url.scheme() != "https" && !is_local => return Err(wrong("refusing to send the token unencrypted; use https".to_owned())),
+            file => Some(TokenFile::open(file).map_err(|error| refused("prometheus_token_file", error.to_string()))?),
+        };
+        let builder = picket_http::client_for(&url).connect_timeout(CONNECT_TIMEOUT).timeout(DEADLINE);
+        let http = builder.build().map_err(|error| wrong(error.to_string()))?;
+        Ok(Self { http, address: url.as_str().trim_end_matches('/').to_owned(), user, token })
+    }
+}
+
+impl Transport for HttpTransport {
+    async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
+        let mut request = self.http.get(format!("{}{path}", self.address)).query(parameters);
+        if let Some((user, password)) = &self.user {
+            request = request.basic_auth(user, password.as_ref());
+        }
+        if let Some(token) = &self.token {
+            request = request.bearer_auth(token.current());
+        }
+        let response = picket_http::send(request, RESPONSE_BYTES_MAX).await.map_err(failed)?;
+        if response.is_truncated {
+                let why = format!("the response is longer than {} MiB", RESPONSE_BYTES_MAX >> 20);
+                return Err(PortError::refused(SERVER, why));
+            }
+        Ok(Reply { status: response.status, body: response.body })
+    }
+}
+
+fn failed(error: reqwest::Error) -> PortError {
+    let what = SERVER.to_owned();
+    if error.is_timeout() && !error.is_connect() {
+        return PortError::Timeout { what };
+    }
+    PortError::Unavailable { what, why: picket_http::describe(error) }
+}
+
+/// Percent-decodes the text. Returns it unchanged if the result is not valid UTF-8.
+fn decoded(text: &str) -> String {
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
+    while let Some((first, after)) = rest.split_first() {
+        let escaped = (*first == b'%').then(|| after.get(..2)).flatten().and_then(|digits| hex::decode(digits).ok());
+        if let Some(escaped) = escaped {
+            bytes.extend(escaped);
+            rest = &after[2..];
+        } else {
+            bytes.push(*first);
+            rest = after;
+        }
+    }
+    String::from_utf8(bytes).unwrap_or_else(|_| text.to_owned())
+}

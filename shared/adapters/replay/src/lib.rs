@@ -1,0 +1,59 @@
+//! Replays recorded telemetry (NAB, PetShop, stored OTLP) to a gateway as OTLP requests, at the pace of a run clock.
+
+mod nab;
+mod open;
+mod petshop;
+mod play;
+mod recording;
+mod stored;
+#[cfg(test)]
+mod tests;
+
+pub use open::open;
+pub use play::{ReplayProgress, Target, play};
+pub use recording::{Frame, Point, Recording};
+pub use stored::StoredRequest;
+
+use std::path::{Path, PathBuf};
+
+/// Why a recording cannot be read or played.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplayError {
+    /// A file cannot be read.
+    #[error("{path}: {error}")]
+    Io {
+        path: PathBuf,
+        error: std::io::Error,
+    },
+    /// A line cannot be parsed.
+    #[error("{path}, line {line}: {why}")]
+    Malformed {
+        path: PathBuf,
+        /// Counted from 1.
+        line: usize,
+        why: String,
+    },
+    /// No file has a supported format.
+    #[error(
+        "{path} holds no recording: expected OTLP requests in JSON as the Collector's file exporter writes them, tables with the columns `timestamp` and `value`, or PetShop's `metrics.csv`, in a directory or packed as .tar.xz, .tar.gz or .tar"
+    )]
+    Unknown {
+        path: PathBuf,
+    },
+    #[error("{path} cannot be unpacked by `tar`: {why} (Debian, Ubuntu: `apt-get install tar xz-utils`)")]
+    Unpack {
+        path: PathBuf,
+        /// The error output of `tar`.
+        why: String,
+    },
+    /// The gateway rejected a request or stayed unavailable.
+    #[error("the gateway at {url} did not accept the recording: {why}")]
+    Gateway {
+        url: String,
+        why: String,
+    },
+}
+
+fn read(path: &Path) -> Result<String, ReplayError> {
+    picket_files::read_text(path).map_err(|error| ReplayError::Io { path: path.to_owned(), error })
+}
