@@ -1,9 +1,9 @@
 //! The `picket` binary.
 
 use anyhow::Context as _;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, openapi, phase, pki, policy, replay, shadow,
+    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model, reference, openapi, phase, pki, policy, replay, shadow,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::OPERATOR;
@@ -95,7 +95,11 @@ enum Command {
     #[command(subcommand)]
     Lease(lease::LeaseCommand),
     /// Print the coordinator's HTTP API as OpenAPI 3.1.
-    Openapi,
+    Openapi {
+        /// Has no effect, because the output is always JSON.
+        #[arg(long)]
+        json: bool,
+    },
     /// List, inspect, silence and adjudicate incidents.
     #[command(subcommand)]
     Incident(incident::IncidentCommand),
@@ -130,6 +134,20 @@ enum Command {
     Kb(kb::KbCommand),
     /// Send recorded telemetry to agents that only observe.
     Replay(replay::ReplayOptions),
+    /// Download and check the embedding model for runbook search.
+    #[command(subcommand)]
+    Model(model::ModelCommand),
+    /// Print a completion script for a shell.
+    ///
+    /// For bash, add `source <(picket completion bash)` to ~/.bashrc.
+    #[command(alias = "completions")]
+    Completion {
+        /// Shell to complete commands in.
+        shell: clap_complete::Shell,
+    },
+    /// Print the reference of all commands in Markdown.
+    #[command(hide = true)]
+    Reference,
     #[command(flatten)]
     Lab(LabCommand),
 }
@@ -143,7 +161,7 @@ impl Command {
             | Self::Doctor(_)
             | Self::Phase(_)
             | Self::Lease(_)
-            | Self::Openapi
+            | Self::Openapi { .. } | Self::Model(_) | Self::Completion { .. } | Self::Reference
             | Self::Incident(_)
             | Self::Act(_)
             | Self::Pki(_)
@@ -193,7 +211,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Phase(command) => phase::run(&wiring()?, &command).await?,
         Command::Lease(command) => lease::run(&wiring()?, &command).await?,
-        Command::Openapi => openapi::run()?,
+        Command::Openapi { .. } => openapi::run()?,
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,
         Command::Act(command) => act::run(&wiring()?, &command).await?,
         Command::Pki(command) => pki::run(&command)?,
@@ -207,6 +225,9 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Audit(command) => audit::run(&wiring()?, &command).await?,
         Command::Kb(command) => kb::run(wiring, &command).await?,
         Command::Replay(options) => replay::run(&options).await?,
+        Command::Model(command) => model::run(&command).await?,
+        Command::Completion { shell } => clap_complete::generate(shell, &mut Cli::command(), "picket", &mut std::io::stdout()),
+        Command::Reference => print!("{}", reference::markdown(Cli::command())),
         Command::Lab(_) => return Err(lab::start()),
     }
     Ok(ExitCode::SUCCESS)

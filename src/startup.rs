@@ -1,5 +1,6 @@
 //! What the programs `picket` and `picket-lab` share: the global options, the logs and the async runtime.
 
+use std::io::IsTerminal as _;
 use crate::log_limit::LogLimit;
 use crate::wiring::Wiring;
 use crate::{local_mesh, metrics_endpoint};
@@ -68,5 +69,6 @@ pub const LOG_LEVEL: &str = "warn,picket=info,kube_client=off";
 fn start_logs(verbose: u8, log_level: &str) {
     let level = [log_level, "info,picket=debug", "debug"][usize::from(verbose.min(2))];
     let filter = tracing_subscriber::EnvFilter::try_from_env("PICKET_LOG").unwrap_or_else(|_| level.into());
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(LogLimit::new(std::io::stderr)).init();
+    let has_colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    tracing_subscriber::fmt().with_ansi(has_colours).with_env_filter(filter).with_writer(LogLimit::new(std::io::stderr)).init();
 }

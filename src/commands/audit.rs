@@ -19,7 +19,11 @@ pub enum AuditCommand {
         json: bool,
     },
     /// Print all records as JSON Lines.
-    Export,
+    Export {
+        /// Has no effect, because the output is always JSON.
+        #[arg(long)]
+        json: bool,
+    },
 }
 
 fn files(wiring: &Wiring) -> anyhow::Result<Vec<PathBuf>> {
@@ -50,7 +54,7 @@ pub async fn run(wiring: &Wiring, command: &AuditCommand) -> anyhow::Result<()> 
                 }
                 verified.push(serde_json::json!({ "file": file, "records": records, "head": head }));
             }
-            AuditCommand::Export => export(&log).await?,
+            AuditCommand::Export { .. } => export(&log).await?,
         }
     }
     if matches!(command, AuditCommand::Verify { json: true }) {

@@ -11,13 +11,18 @@ pub enum ConfigCommand {
     /// Validate a configuration file and list its problems. Exits with status 1 if there are any.
     Validate {
         /// Configuration file to validate.
+        #[arg(env = "PICKET_CONFIG")]
         file: PathBuf,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
     /// Print the JSON Schema of the configuration file.
-    Schema,
+    Schema {
+        /// Has no effect, because the output is always JSON.
+        #[arg(long)]
+        json: bool,
+    },
     /// Print a table of all keys with their defaults, in Markdown.
     Reference,
 }
@@ -28,7 +33,7 @@ pub enum ConfigCommand {
 /// Returns an error if the file cannot be read or contains an unknown key.
 pub fn run(command: &ConfigCommand) -> anyhow::Result<ExitCode> {
     match command {
-        ConfigCommand::Schema => super::print_json(&schemars::schema_for!(Config))?,
+        ConfigCommand::Schema { .. } => super::print_json(&schemars::schema_for!(Config))?,
         ConfigCommand::Reference => print!("{}", reference()),
         ConfigCommand::Validate { file, json } => return validate(file, *json),
     }

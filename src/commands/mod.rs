@@ -12,6 +12,8 @@ pub mod incident;
 pub mod kb;
 pub mod lease;
 pub mod member;
+pub mod model;
+pub mod reference;
 pub mod openapi;
 pub mod phase;
 pub mod pki;

@@ -23,6 +23,9 @@ pub enum PkiCommand {
         /// Comma-separated host names and IP addresses of the coordinator nodes.
         #[arg(long, value_delimiter = ',', default_value = "localhost,127.0.0.1")]
         hosts: Vec<String>,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
     },
     /// Issue certificates for more nodes, users or clusters from an existing CA.
     Issue {
@@ -34,6 +37,9 @@ pub enum PkiCommand {
         /// Comma-separated host names and IP addresses of the coordinator nodes.
         #[arg(long, value_delimiter = ',', default_value = "localhost,127.0.0.1")]
         hosts: Vec<String>,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
     },
     /// Issue or replace the gateway's TLS server certificate.
     GatewayTls {
@@ -42,6 +48,9 @@ pub enum PkiCommand {
         /// Comma-separated host names and IP addresses that clients use to reach the gateway.
         #[arg(long, value_delimiter = ',', default_value = "localhost,127.0.0.1")]
         hosts: Vec<String>,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -50,36 +59,51 @@ pub enum PkiCommand {
 /// # Errors
 /// Returns an error if the folder already contains certificates or cannot be written.
 pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
-    let (dir, clusters, people, nodes, hosts) = match command {
-        PkiCommand::Init { dir, clusters, people, nodes, hosts } => (dir, clusters, people, nodes, hosts),
-        PkiCommand::Issue { dir, principals, hosts } => {
-            pki::issue(dir, principals, hosts)?;
-            for principal in principals {
-                println!("{principal}: {0}.pem and {0}.key in {1}", principal.file_stem(), dir.display());
-            }
-            return Ok(());
+    let (dir, json, stems, message) = match command {
+        PkiCommand::Init { dir, clusters, people, nodes, hosts, json } => {
+            let principals = all_principals(*nodes, clusters, people);
+            pki::init(dir, &principals, hosts)?;
+            let message = format!(
+                "{} certificates and the permit key are in {}; keep ca.key and permit-signing.key only on the coordinator's machines",
+                principals.len(),
+                dir.display()
+            );
+            (dir, json, principals.iter().map(Principal::file_stem).collect(), message)
         }
-        PkiCommand::GatewayTls { dir, hosts } => {
+        PkiCommand::Issue { dir, principals, hosts, json } => {
+            pki::issue(dir, principals, hosts)?;
+            let line = |principal: &Principal| format!("{principal}: {0}.pem and {0}.key in {1}", principal.file_stem(), dir.display());
+            let message = principals.iter().map(line).collect::<Vec<_>>().join("\n");
+            (dir, json, principals.iter().map(Principal::file_stem).collect(), message)
+        }
+        PkiCommand::GatewayTls { dir, hosts, json } => {
             pki::issue_gateway_tls(dir, hosts)?;
-            let file = |end: &str| dir.join(format!("{}.{end}", pki::GATEWAY_TLS)).display().to_string();
-            println!("{} and {}, valid for {}", file("pem"), file("key"), hosts.join(", "));
-            println!(
-                "start the gateway with them as --tls-cert and --tls-key; senders check the certificate with {}",
+            let message = format!(
+                "{0}.pem and {0}.key, valid for {1}\nstart the gateway with them as --tls-cert and --tls-key; senders check the certificate with {2}",
+                dir.join(pki::GATEWAY_TLS).display(),
+                hosts.join(", "),
                 dir.join("ca.pem").display()
             );
-            return Ok(());
+            (dir, json, vec![pki::GATEWAY_TLS.to_owned()], message)
         }
     };
-    let mut principals: Vec<_> = (1..=*nodes).map(Principal::Node).collect();
+    if *json {
+        let files = |extension: &str| stems.iter().map(|stem| dir.join(format!("{stem}.{extension}"))).collect::<Vec<_>>();
+        let (ca, certificates, keys) = (dir.join("ca.pem"), files("pem"), files("key"));
+        return super::print_json(&serde_json::json!({ "ca": ca, "certificates": certificates, "keys": keys }));
+    }
+    println!("{message}");
+    Ok(())
+}
+
+fn all_principals(nodes: u64, clusters: &[String], people: &[String]) -> Vec<Principal> {
+    let mut principals: Vec<_> = (1..=nodes).map(Principal::Node).collect();
     principals.extend(AgentKind::ALL.map(Principal::Agent));
-    principals.extend(clusters.iter().flat_map(|c| [Principal::Observer(c.as_str().into()), Principal::Actuator(c.as_str().into())]));
+    for cluster in clusters {
+        principals.push(Principal::Observer(cluster.as_str().into()));
+        principals.push(Principal::Actuator(cluster.as_str().into()));
+    }
     principals.extend(people.iter().cloned().map(Principal::Human));
     principals.extend([Principal::Dashboard, Principal::Gateway]);
-    pki::init(dir, &principals, hosts)?;
-    println!(
-        "{} certificates and the permit key are in {}; keep ca.key and permit-signing.key only on the coordinator's machines",
-        principals.len(),
-        dir.display()
-    );
-    Ok(())
+    principals
 }

@@ -131,6 +131,9 @@ pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &Poli
     match command {
         PolicyCommand::Show { .. } => super::print_json(&super::user_client(&wiring()?)?.policy().await?),
         PolicyCommand::Check { file, json } if rules::is_rules_file(file) => rules::check(file, *json),
+        PolicyCommand::Rules { agent, shipped: true, json: true, .. } => {
+ let rules = picket_rules::shipped(*agent);
+ super::print_json(&serde_json::json!({ "agent": agent, "rules": rules }))}
         PolicyCommand::Rules { agent, shipped: true, .. } => {
             print!("{}", picket_rules::shipped(*agent));
             Ok(())

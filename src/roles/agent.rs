@@ -44,7 +44,7 @@ pub fn profile(kind: AgentKind) -> AgentProfile {
 /// model.
 ///
 /// # Errors
-/// Returns an error if the model is missing. It lists the three ways to get it.
+/// Returns an error if the model is missing.
 pub fn retriever() -> anyhow::Result<Arc<Retriever>> {
     load_retriever().map(Arc::new)
 }
@@ -63,7 +63,7 @@ pub fn load_retriever() -> anyhow::Result<Retriever> {
 /// Returns the local embedding model. It stores the embeddings until it is sealed.
 ///
 /// # Errors
-/// Returns an error if the model is missing. It lists the three ways to get it.
+/// Returns an error if the model is missing.
 pub fn embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
     let folder = model::locate()?;
     let vectors = folder.parent().unwrap_or(&folder).join("vectors-all-MiniLM-L6-v2");
@@ -72,7 +72,7 @@ pub fn embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
 
 /// Same as [`load_retriever`], but searches by words only if no model is installed. If a model is configured
 /// and cannot be loaded, that is an error.
-fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
+pub fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
     match model::locate() {
         Err(missing @ PortError::NotFound { .. }) if std::env::var_os(model::DIR_VARIABLE).is_none() => {
             tracing::warn!("runbook search uses keywords only: {missing}");

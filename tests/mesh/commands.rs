@@ -215,3 +215,31 @@ fn replays_spreadsheet_export() {
     let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap_or_else(|_| panic!("{}", error(&out)));
     assert_eq!((&found["recordings"], &found["points"]), (&1.into(), &2.into()), "{found}");
 }
+
+#[test]
+fn command_line_page_is_up_to_date() {
+    let generated = picket().arg("reference").output().unwrap().stdout;
+    let page = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/cli.md")).unwrap();
+    assert!(generated == page, "run `picket reference > docs/cli.md`");
+}
+
+#[test]
+fn bash_completes_subcommands() {
+    let script = r#"source <("$0" completion bash)
+        COMP_WORDS=(picket incident adj) COMP_CWORD=2
+        _picket picket adj incident
+        echo "${COMPREPLY[@]}""#;
+    let output = std::process::Command::new("bash").args(["-c", script]).arg(picket().get_program()).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "adjudicate\n");
+}
+
+#[test]
+fn demo_leaves_a_folder_with_other_files_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let notes = folder.path().join("notes.txt");
+    std::fs::write(&notes, "important").unwrap();
+    let output = picket().args(["demo", "--seconds", "60", "--listen", "127.0.0.1:0", "--dir"]).arg(folder.path()).output().unwrap();
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(message.contains("choose an empty folder"), "{message}");
+    assert!(notes.exists());
+}

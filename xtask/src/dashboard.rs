@@ -1,8 +1,7 @@
 //! Builds the dashboard page: cargo compiles it to WebAssembly, the wasm-bindgen library generates
 //! the bindings, and the static files are copied.
 //!
-//! The result is in `dashboard/dist`. The dashboard's server embeds these
-//! files when it is compiled.
+//! The result is committed in `dashboard/page/dist`.
 
 mod step;
 mod toolchain;
@@ -18,10 +17,10 @@ use step::Step;
 const CRATE: &str = "picket-dashboard-ui";
 const STEM: &str = "picket_dashboard_ui";
 const TARGET: &str = "wasm32-unknown-unknown";
-/// The sources of the page; the lock file also counts.
+/// The lock file is not among the sources, because most of its changes do not concern the page.
 const SOURCES: [&str; 4] = ["dashboard/ui/src", "dashboard/ui/page", "dashboard/ui/Cargo.toml", "dashboard/server/src/wire.rs"];
 /// A file with the digest of the sources that `dist` was built from. It is written last.
-const STAMP: &str = "stamp.txt";
+const STAMP: &str = "sources.sha256";
 
 /// Builds the page unless it is up to date, and returns its folder.
 ///
@@ -29,7 +28,7 @@ const STAMP: &str = "stamp.txt";
 /// Returns an error if there is no toolchain or a step fails; it contains the step's output.
 pub fn build() -> Result<PathBuf> {
     let root = workspace();
-    let dist = root.join("dashboard/dist");
+    let dist = root.join("dashboard/page/dist");
     let wanted = fingerprint(&root)?;
     if fs::read_to_string(dist.join(STAMP)).is_ok_and(|made_from| made_from == wanted) && dist.join(format!("{STEM}_bg.wasm")).exists() {
         Step::begin("dashboard page").done("up to date");
@@ -43,7 +42,7 @@ pub fn build() -> Result<PathBuf> {
 
     // The page is built in another folder and then moved. A server that is compiled meanwhile sees
     // the old page or the new one, never a part of it.
-    let fresh = root.join("dashboard/dist.new");
+    let fresh = root.join("dashboard/page/dist.new");
     reset_folder(&fresh)?;
     bind(&module, &fresh)?;
     shrink(&fresh.join(format!("{STEM}_bg.wasm")))?;
@@ -109,11 +108,17 @@ fn shrink(module: &Path) -> Result<()> {
 
 /// Returns a digest of the page's sources.
 fn fingerprint(root: &Path) -> Result<String> {
-    let mut files = vec![root.join("Cargo.lock")];
-    for source in SOURCES {
-        let path = root.join(source);
-        if path.is_dir() { files.extend(read_dir(&path)?) } else { files.push(path) }
+    let (mut files, mut pending) = (Vec::new(), Vec::from(SOURCES.map(|source| root.join(source))));
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            for entry in fs::read_dir(&path)? {
+                pending.push(entry?.path());
+            }
+        } else {
+            files.push(path);
+        }
     }
+    files.sort();
     let mut hash = Sha256::new();
     for file in files {
         let content = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
@@ -157,9 +162,9 @@ mod tests {
     }
 
     #[test]
-    fn fingerprint_is_stable() {
+    fn committed_page_is_built_from_the_current_sources() {
         let root = workspace();
-        assert_eq!(fingerprint(&root).unwrap(), fingerprint(&root).unwrap());
-        assert!(SOURCES.iter().all(|source| root.join(source).exists()));
+        let built_from = fs::read_to_string(root.join("dashboard/page/dist").join(STAMP)).unwrap();
+        assert_eq!(built_from, fingerprint(&root).unwrap(), "run `cargo xtask dashboard` and commit the result");
     }
 }

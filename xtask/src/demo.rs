@@ -1,6 +1,6 @@
 //! `cargo xtask demo`: does everything from a fresh clone to a running mesh.
 
-use crate::cargo::cargo;
+use crate::cargo::{cargo, target_directory};
 use crate::{dashboard, model, packages};
 use anyhow::{Context as _, bail};
 use std::process::Command;
@@ -10,11 +10,13 @@ use std::process::Command;
 /// # Errors
 /// Returns an error if something cannot be installed, downloaded or built, or if the demo fails.
 pub fn run(options: &[String]) -> anyhow::Result<()> {
-    packages::ensure(&[packages::NATS, packages::CURL, packages::PYTHON])?;
-    let model = model::ensure()?;
+    packages::ensure(&[packages::NATS])?;
     dashboard::build()?;
     let binary = build()?;
-    let status = Command::new(&binary).arg("demo").args(options).env("PICKET_MODEL_DIR", model).status();
+    if let Err(error) = model::ensure(&binary) {
+ eprintln!("{error:#}; the demo searches runbooks by keywords only");
+}
+    let status = Command::new(&binary).arg("demo").args(options).status();
     let status = status.with_context(|| format!("{} cannot be run", binary.display()))?;
     if status.success() { Ok(()) } else { bail!("the demo ended with {status}") }
 }
@@ -29,8 +31,5 @@ pub fn build() -> anyhow::Result<std::path::PathBuf> {
     if !status.success() {
         bail!("the build failed");
     }
-    let metadata = cargo().args(["metadata", "--no-deps", "--format-version", "1"]).output()?;
-    let metadata: serde_json::Value = serde_json::from_slice(&metadata.stdout)?;
-    let target = metadata["target_directory"].as_str().context("cargo metadata has no target directory")?;
-    Ok(std::path::Path::new(target).join("debug").join("picket"))
+    Ok(target_directory()?.join("debug/picket"))
 }

@@ -1,7 +1,7 @@
 //! `cargo xtask test` and `cargo xtask check`: define what each runs, and print
 //! how long each stage took.
 
-use crate::cargo::{cargo, workspace};
+use crate::cargo::{cargo, target_directory, workspace};
 use crate::test_programs::{self, Options};
 use crate::{dashboard, model, packages};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -119,9 +119,7 @@ pub fn test(thorough: bool) -> Result<()> {
         packages::IPROUTE,
     ])?;
     packages::ensure_venv()?;
-    let model = model::ensure()?;
-    dashboard::build()?;
-    stages.end("set-up and page");
+    stages.end("set-up");
     run("format", FORMAT, &mut stages)?;
     run("lints as shipped", WITHOUT_PLANTED_FAULTS, &mut stages)?;
 
@@ -129,6 +127,7 @@ pub fn test(thorough: bool) -> Result<()> {
     let mut programs = test_programs::build(XTASK)?;
     programs.extend(test_programs::build(PRODUCT)?);
     stages.end("compiling, lints");
+    let model = model::ensure(&target_directory()?.join("debug/picket"))?;
     programs.push(test_programs::documentation(PRODUCT));
     let tally = test_programs::run(
         programs,
@@ -154,7 +153,6 @@ pub fn test(thorough: bool) -> Result<()> {
 /// Returns an error that names what failed.
 pub fn check(base: Option<&str>) -> Result<()> {
     let mut stages = Stages::new();
-    // The lints compile the dashboard's server, which embeds the page.
     dashboard::build()?;
     stages.end("page");
     run("format", FORMAT, &mut stages)?;
@@ -168,9 +166,8 @@ pub fn check(base: Option<&str>) -> Result<()> {
     println!("of {}", changed.join(", "));
     let selection: Vec<&str> = changed.iter().flat_map(|name| ["--package", name.as_str()]).chain(["--lib", "--bins"]).collect();
     let programs = test_programs::build(&selection)?;
-    let environment = vec![("PICKET_MODEL_DIR", model::ensure()?)];
     let workers = std::thread::available_parallelism().map_or(2, usize::from);
-    let tally = test_programs::run(programs, &Options { cpu_bound: &[], environment, settings: &[], limit: LIMIT, workers })?;
+    let tally = test_programs::run(programs, &Options { cpu_bound: &[], environment: Vec::new(), settings: &[], limit: LIMIT, workers })?;
     stages.end("unit tests");
     drop(stages);
     println!("{} passed, {} failed, {} ignored", tally.passed, tally.failed, tally.ignored);

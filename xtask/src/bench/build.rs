@@ -1,6 +1,6 @@
 //! Builds the programs to measure and the one that measures etcd.
 
-use crate::cargo::cargo;
+use crate::cargo::{cargo, target_directory};
 use anyhow::{Context as _, bail};
 use std::path::PathBuf;
 
@@ -29,9 +29,7 @@ pub fn build(profile: &str) -> anyhow::Result<Programs> {
     if !status.context("cargo cannot be run")?.success() {
         bail!("the build failed");
     }
-    let metadata = cargo().args(["metadata", "--no-deps", "--format-version", "1"]).output()?;
-    let metadata: serde_json::Value = serde_json::from_slice(&metadata.stdout)?;
-    let target = PathBuf::from(metadata["target_directory"].as_str().context("cargo metadata has no target directory")?);
+    let target = target_directory()?;
     let folder = target.join(if profile == "dev" { "debug" } else { profile });
     Ok(Programs { picket: folder.join("picket"), etcd_bench: folder.join("etcd_bench"), profile: describe(profile), target })
 }

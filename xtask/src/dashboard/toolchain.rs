@@ -58,6 +58,7 @@ impl Toolchain {
             Self::Rustup => {
                 let mut cargo = cargo();
                 CONFLICTING_ENV.iter().filter(|name| **name != "RUSTUP_TOOLCHAIN").for_each(|name| _ = cargo.env_remove(name));
+                cargo.env("CARGO_ENCODED_RUSTFLAGS", remap_local_paths(None));
                 cargo
             }
             Self::Debian(root) => debian_cargo(root),
@@ -187,8 +188,18 @@ fn debian_cargo(root: &Path) -> Command {
         .env("LD_LIBRARY_PATH", libraries)
         .env("RUSTC", usr.join("bin/rustc"))
         .env("RUSTC_BOOTSTRAP", "1")
+.env("CARGO_ENCODED_RUSTFLAGS", remap_local_paths(Some(root)))
         .env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", usr.join("bin/wasm-ld-22"));
     cargo
+}
+
+/// Returns the compiler flags that keep this machine's folders out of the page, whose panic messages contain source paths.
+fn remap_local_paths(toolchain: Option<&Path>) -> String {
+    let cargo_home = PathBuf::from(std::env::var_os("CARGO_HOME").unwrap_or_default());
+    let registries = fs::read_dir(cargo_home.join("registry/src")).into_iter().flatten().flatten();
+    let folders = registries.map(|registry| registry.path()).chain(toolchain.map(Path::to_owned));
+    let flags: Vec<_> = folders.map(|folder| format!("--remap-path-prefix={}=", folder.display())).collect();
+    flags.join("\x1f")
 }
 
 fn library_path(usr: &Path) -> OsString {

@@ -44,7 +44,7 @@ pub struct EvalOptions {
 pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
     let wanted = select_sections(options)?;
     let programs = build::build(&options.profile)?;
-    let model = model::ensure()?;
+    let model = model::ensure(&programs.picket)?;
     let on = machine::describe(&programs.target)?;
     for section in wanted {
         println!("{}", section.name);

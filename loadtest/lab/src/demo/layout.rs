@@ -10,6 +10,8 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+const FOLDERS: [&str; 6] = ["pki", "data", "logs", "secrets", "truth", "pids"];
+
 /// The files and addresses of a run.
 #[derive(Clone, Debug)]
 pub struct Layout {
@@ -32,10 +34,12 @@ impl Layout {
     /// Returns an error if a file or a port cannot be used.
     pub fn prepare(dir: Option<PathBuf>, clusters: &[String], dashboard_listen: &str) -> anyhow::Result<Self> {
         let dir = dir.unwrap_or_else(|| runs().join(format!("run-{}", std::process::id())));
-        if dir.exists() {
+        if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+            let is_old_run = FOLDERS.iter().all(|part| dir.join(part).is_dir());
+            anyhow::ensure!(is_old_run, "{} contains files that are not from a demo; choose an empty folder", dir.display());
             std::fs::remove_dir_all(&dir).with_context(|| format!("{}: an old run cannot be removed", dir.display()))?;
         }
-        for part in ["pki", "data", "logs", "secrets", "truth", "pids"] {
+        for part in FOLDERS {
             std::fs::create_dir_all(dir.join(part)).with_context(|| format!("cannot create {}", dir.display()))?;
         }
         let dir = dir.canonicalize()?;

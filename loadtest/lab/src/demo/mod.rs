@@ -110,7 +110,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     screen.print_line(&format!("seed {seed} · scenario {} · {} clusters · clock at {}x", options.scenario.as_str(), names.len(), options.speed));
 
     screen.step("embedding the runbooks (first run only, about 30 seconds)");
-    tokio::task::spawn_blocking(picket::roles::agent::retriever).await??;
+    tokio::task::spawn_blocking(picket::roles::agent::load_retriever_with_fallback).await??;
     // Check the address now. Otherwise the dashboard would fail and restart again and again.
     drop(
         std::net::TcpListener::bind(options.listen)
