@@ -8,7 +8,7 @@ use picket_core::claim::ClaimedAction;
 use picket_core::config::Cluster;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{TargetSnapshot, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;

@@ -1,10 +1,10 @@
 //! The modules of the `picket` binary. They connect the other crates, with one module for each role
 //! and each command.
 
+pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;
 pub mod counted;
-pub mod cluster_executor;
 pub mod lab;
 pub mod local_mesh;
 pub mod log_limit;

@@ -1,9 +1,9 @@
 //! The `picket` binary.
 
-use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model, reference, openapi, phase, pki, policy, replay, shadow,
+    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model, openapi, phase, pki, policy, reference, replay,
+    shadow,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::OPERATOR;
@@ -161,7 +161,10 @@ impl Command {
             | Self::Doctor(_)
             | Self::Phase(_)
             | Self::Lease(_)
-            | Self::Openapi { .. } | Self::Model(_) | Self::Completion { .. } | Self::Reference
+            | Self::Openapi { .. }
+            | Self::Model(_)
+            | Self::Completion { .. }
+            | Self::Reference
             | Self::Incident(_)
             | Self::Act(_)
             | Self::Pki(_)

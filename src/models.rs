@@ -1,11 +1,11 @@
 //! Creates the language models that the configuration adds to the built-in reasoner.
 
 use anyhow::Context as _;
-use picket_models::{ApiKey, HttpModel, ModelSettings};
 use picket_core::config::{Compression, Config, ReasonerProvider, provider_of};
 use picket_diagnosis::compress::{self, Compressor};
 use picket_diagnosis::model::{Caps, Panel, Price, price_of};
 use picket_embedding::{TokenCounter, model};
+use picket_models::{ApiKey, HttpModel, ModelSettings};
 use std::sync::Arc;
 use std::time::Duration;
 

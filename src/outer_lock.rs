@@ -1,14 +1,14 @@
 //! Creates the outer lock that the configuration selects.
 
 use anyhow::Context as _;
-use picket_etcd::EtcdLock;
 use picket_adapters::outer_lock::{Access, LockSettings};
-#[cfg(feature = "redis")]
-use picket_redis::{RedisLock, WEAK_GUARANTEE_WARNING};
+use picket_cluster_control::actuator::OuterLocking;
 use picket_core::config::{Config, LockProvider};
 use picket_core::ports::{OuterGrant, OuterLock, PortResult};
 use picket_core::scope::Scope;
-use picket_cluster_control::actuator::OuterLocking;
+use picket_etcd::EtcdLock;
+#[cfg(feature = "redis")]
+use picket_redis::{RedisLock, WEAK_GUARANTEE_WARNING};
 use std::time::Duration;
 
 /// The outer lock of one of the supported servers.

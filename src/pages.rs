@@ -2,8 +2,8 @@
 
 use picket_chatops::bridge::problems::{Problem, ProblemsView};
 use picket_core::ids::ClusterName;
-use picket_core::ports::{Bus, Notifier, PortResult};
 use picket_core::pages::ProblemPage;
+use picket_core::ports::{Bus, Notifier, PortResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,12 +4,12 @@
 use crate::side_files;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
-use picket_nats::JetStreamBus;
 use picket_adapters::work_report::{BusReporter, measure};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Config;
-use picket_core::parts::{Part, PartReport, PartState, PartsView, HealthTracker, PartHealth};
+use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport, PartState, PartsView};
 use picket_core::ports::{Bus as _, PortError, PortResult};
+use picket_nats::JetStreamBus;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

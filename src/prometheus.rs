@@ -2,11 +2,11 @@
 //! Prometheus sends its samples to Picket.
 
 use crate::wiring;
-use picket_prometheus::{HttpTransport, Reply, Transport};
 use picket_core::config::Cluster;
 use picket_core::ports::{PortError, PortResult};
 use picket_detection::exporters::series_read;
 use picket_kubernetes::{ApiObjects, ServiceAddress};
+use picket_prometheus::{HttpTransport, Reply, Transport};
 
 /// Maximum size of a response.
 const ANSWER_BYTES_MAX: usize = 64 << 20;

@@ -4,10 +4,10 @@
 
 use crate::config_file;
 use anyhow::bail;
-use picket_core::secret::Secret;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_clouds::CloudSettings;
 use picket_core::config::{Cluster, Config, GitOps};
+use picket_core::secret::Secret;
 use picket_gitops::{GitOpsSettings, Route};
 use std::path::Path;
 
@@ -72,7 +72,8 @@ pub fn clouds(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<Cloud
 pub fn channels(config: &Config) -> anyhow::Result<ChatOpsSettings> {
     let chatops = &config.orchestration.chatops;
     let file = chatops.channels_file.as_str();
-    let mut settings: ChatOpsSettings = if file.is_empty() { ChatOpsSettings::default() } else { config_file::parse_side_file(Path::new(file))? };
+    let mut settings: ChatOpsSettings =
+        if file.is_empty() { ChatOpsSettings::default() } else { config_file::parse_side_file(Path::new(file))? };
     if !chatops.slack_webhook.is_empty() {
         if !settings.slack.webhook.is_empty() {
             bail!("orchestration.chatops.slack_webhook: {file} names a webhook too; keep one of them");

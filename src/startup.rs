@@ -1,10 +1,10 @@
 //! What the programs `picket` and `picket-lab` share: the global options, the logs and the async runtime.
 
-use std::io::IsTerminal as _;
 use crate::log_limit::LogLimit;
 use crate::wiring::Wiring;
 use crate::{local_mesh, metrics_endpoint};
 use anyhow::Context as _;
+use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;

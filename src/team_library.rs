@@ -1,8 +1,8 @@
 //! Searches the team's runbooks, which the [store](docs/store.md) holds, over the bus.
 
-use picket_nats::JetStreamBus;
 use picket_core::ports::PortError;
 use picket_diagnosis::team::{FoundPassage, ShortVector, TeamLibrary};
+use picket_nats::JetStreamBus;
 use picket_store::{Answer, Question, SUBJECT};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,11 +1,11 @@
 //! Counts telemetry that belongs to no workload for `/metrics`, and publishes it with a fix for `picket doctor` and the dashboard.
 
-use picket_nats::JetStreamBus;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus as _, PortResult};
 use picket_core::signal::clean_token;
 use picket_core::time::Timestamp;
-use picket_detection::{UnattributedSignals, Unattributed};
+use picket_detection::{Unattributed, UnattributedSignals};
+use picket_nats::JetStreamBus;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -66,7 +66,10 @@ impl Publisher {
     }
 }
 
-fn by_cluster<'a>(lost: impl Iterator<Item = (&'a ClusterName, UnattributedSignals)>, now: Timestamp) -> BTreeMap<ClusterName, Vec<Sender>> {
+fn by_cluster<'a>(
+    lost: impl Iterator<Item = (&'a ClusterName, UnattributedSignals)>,
+    now: Timestamp,
+) -> BTreeMap<ClusterName, Vec<Sender>> {
     let mut clusters: BTreeMap<ClusterName, Vec<Sender>> = BTreeMap::new();
     for (cluster, UnattributedSignals { sender, reason, signals, last }) in lost {
         let labels = [("cluster", cluster.to_string()), ("sender", sender.clone()), ("reason", reason.as_str().to_owned())];

@@ -1,16 +1,15 @@
 //! Builds adapters from the configuration.
 
-use picket_core::time::Clock;
 use anyhow::Context as _;
 use picket_adapters::clock::RunClock;
-use picket_nats::{JetStreamBus, StreamSettings};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::{Cluster, Config};
 use picket_core::ids::{ClusterName, Principal};
-use picket_core::time::Timestamp;
+use picket_core::time::Clock;
 use picket_detection::{CorrelationSettings, DetectionSettings};
-use picket_kubernetes::{ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, client};
 use picket_files::TokenFile;
+use picket_kubernetes::{ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, client};
+use picket_nats::{JetStreamBus, StreamSettings};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

@@ -68,7 +68,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "picket-core",
             "picket-detection",
             "picket-diagnosis",
-            "picket-agent-runtime", "picket-cluster-control",
+            "picket-agent-runtime",
+            "picket-cluster-control",
             "picket-adapters",
             "picket-otlp",
             "picket-kubernetes",
@@ -85,8 +86,16 @@ const ALLOWED: &[(&str, &[&str])] = &[
 
 /// External crates that the pure crates may use. They only process data and do
 /// not read clocks or files.
-const PURE: &[&str] =
-    &["picket-core", "picket-detection", "picket-diagnosis", "picket-inventory", "picket-state-machine", "picket-agent-runtime", "picket-cluster-control", "picket-rules"];
+const PURE: &[&str] = &[
+    "picket-core",
+    "picket-detection",
+    "picket-diagnosis",
+    "picket-inventory",
+    "picket-state-machine",
+    "picket-agent-runtime",
+    "picket-cluster-control",
+    "picket-rules",
+];
 const PURE_OUTSIDE: &[&str] = &[
     "cedar-policy",
     "ed25519-dalek",

@@ -2,10 +2,10 @@
 //! that they arrive in JetStream.
 
 use picket_adapters::clock::RunClock;
-use picket_nats::{JetStreamBus, StreamSettings, server};
-use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
 use picket_core::ports::{Bus, Subscription};
 use picket_core::signal::{LogRecord, MetricPoint, MetricValue, Signal, Span, SpanKind};
+use picket_nats::{JetStreamBus, StreamSettings, server};
+use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;

@@ -1,6 +1,5 @@
 //! Starts and stops a coordinator node.
 
-use picket_core::time::Clock;
 use crate::api::{self, Node};
 use crate::log::{DiskLog, LogError};
 use crate::membership;
@@ -18,6 +17,7 @@ use openraft::BasicNode;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{InitializeError, RaftError};
 use picket_core::ids::Principal;
+use picket_core::time::Clock;
 use picket_state_machine::{Settings, SettingsError};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

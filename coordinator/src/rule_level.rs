@@ -2,7 +2,7 @@
 
 use crate::api::Node;
 use crate::api::peer_calls::PeerCalls as _;
-use crate::raft::{Host, EncodedRequest};
+use crate::raft::{EncodedRequest, Host};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::type_config::TypeConfigExt as _;
 use picket_core::coordination::{Command, Request};

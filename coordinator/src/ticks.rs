@@ -1,7 +1,7 @@
 //! The leader's clock ticks.
 
 use crate::api::Node;
-use crate::raft::{Host, EncodedRequest};
+use crate::raft::{EncodedRequest, Host};
 use openraft::type_config::TypeConfigExt as _;
 use picket_core::coordination::{Command, Request};
 use picket_core::ids::{Principal, RequestId};

@@ -2,8 +2,8 @@
 
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use picket_sqlite::SqliteAuditLog;
 use picket_core::ports::AuditLog as _;
+use picket_sqlite::SqliteAuditLog;
 use std::path::PathBuf;
 
 /// Number of records that are read at a time.

@@ -1,7 +1,7 @@
 //! `picket backup` and `picket restore`: saves the coordinator's state to a file, and starts a new
 //! coordinator group from it.
 
-use super::{user_client, person};
+use super::{person, user_client};
 use crate::roles;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
@@ -164,7 +164,10 @@ fn print_status(status: &CoordinatorStatus, json: bool) -> anyhow::Result<()> {
     }
     if status.now < *ready_at {
         is_ready = false;
-        println!("- actions and cooldowns from before the restore may last for another {:.0} s", ready_at.since_ms(status.now) as f64 / 1000.0);
+        println!(
+            "- actions and cooldowns from before the restore may last for another {:.0} s",
+            ready_at.since_ms(status.now) as f64 / 1000.0
+        );
     }
     if *unknown_acts_total > 0 {
         let listed = unknown_acts.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");

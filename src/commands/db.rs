@@ -7,7 +7,8 @@ use anyhow::{Context as _, bail};
 use picket_core::config::Span;
 use picket_core::ports::PortError;
 use picket_store::{
-    Answer, AnyStore, CopiedTable, OwnerStatus, NEWEST, StoreLocation, PostgresStore, Question, SUBJECT, SqliteStore, Store as _, TableStatus, utc,
+    Answer, AnyStore, CopiedTable, NEWEST, OwnerStatus, PostgresStore, Question, SUBJECT, SqliteStore, Store as _, StoreLocation,
+    TableStatus, utc,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -51,7 +52,9 @@ pub enum DbCommand {
 pub async fn ask(wiring: &Wiring, question: &Question) -> anyhow::Result<Answer> {
     let asked = wiring.bus().await?.ask(SUBJECT, serde_json::to_vec(question)?).await;
     let text = match asked {
-        Err(PortError::NotFound { .. }) => bail!("the dashboard, which serves the store, is not running: start `picket dashboard` or `picket up`"),
+        Err(PortError::NotFound { .. }) => {
+            bail!("the dashboard, which serves the store, is not running: start `picket dashboard` or `picket up`")
+        }
         asked => asked?,
     };
     match serde_json::from_slice(&text).context("the dashboard runs a different release")? {

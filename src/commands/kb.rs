@@ -201,18 +201,17 @@ async fn add(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<AddSumm
     let bar = indicatif::ProgressBar::new(found.len() as u64);
     for RunbookFile { id, path, source } in found {
         bar.inc(1);
-        let text =
-            match picket_files::read_text(&path).context("could not be read").and_then(|text| Ok(read(files::name(&path), &text)?)) {
-                Ok(text) => text,
-                Err(error) => {
-                    bar.suspend(|| eprintln!("{source}: {error:#}"));
-                    if error.downcast_ref() != Some(&Unreadable::Empty) {
-                        unreadable += 1;
-                        ids.push(id);
-                    }
-                    continue;
+        let text = match picket_files::read_text(&path).context("could not be read").and_then(|text| Ok(read(files::name(&path), &text)?)) {
+            Ok(text) => text,
+            Err(error) => {
+                bar.suspend(|| eprintln!("{source}: {error:#}"));
+                if error.downcast_ref() != Some(&Unreadable::Empty) {
+                    unreadable += 1;
+                    ids.push(id);
                 }
-            };
+                continue;
+            }
+        };
         let mut passages = text.passages;
         if let Some(embedder) = &embedder {
             tokio::task::block_in_place(|| embed(embedder.as_ref(), &text.title, &mut passages))?;

@@ -1,7 +1,7 @@
 //! `picket member ls | add | promote | remove | replace | transfer`: manages the coordinator's
 //! nodes.
 
-use super::{user_client, person, request_id, table};
+use super::{person, request_id, table, user_client};
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_coordinator::membership::BEHIND_MAX;
@@ -76,6 +76,7 @@ impl Session<'_> {
         let view = first.members().await?;
         let mut endpoints: Vec<String> = self.wiring.config.mesh.coordinators.values().cloned().collect();
         endpoints.extend(view.members.iter().map(|m| m.address.clone()));
+        endpoints.sort();
         endpoints.dedup();
         Ok((CoordinatorClient::from_pki_dir(self.wiring.pki(), &person(), endpoints)?, view))
     }
@@ -123,7 +124,9 @@ pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()>
                 Some(format!("node {id} added as a learner; run `picket member promote {id}` to make it a voter")),
             )
         }
-        MemberCommand::Promote { id } => (session.change(MemberChange::Promote { id: *id }).await?, Some(format!("node {id} is now a voter"))),
+        MemberCommand::Promote { id } => {
+            (session.change(MemberChange::Promote { id: *id }).await?, Some(format!("node {id} is now a voter")))
+        }
         MemberCommand::Remove { id } => {
             (session.change(MemberChange::Remove { id: *id }).await?, Some(format!("node {id} removed permanently; stop its process")))
         }

@@ -53,7 +53,10 @@ pub enum PhaseCommand {
 }
 
 pub(super) fn parse_agent(name: &str) -> anyhow::Result<AgentKind> {
-    AgentKind::ALL.into_iter().find(|k| k.as_str() == name).ok_or_else(|| anyhow::anyhow!("unknown agent `{name}`; expected sre, finops or secops"))
+    AgentKind::ALL
+        .into_iter()
+        .find(|k| k.as_str() == name)
+        .ok_or_else(|| anyhow::anyhow!("unknown agent `{name}`; expected sre, finops or secops"))
 }
 
 /// Runs the command.

@@ -119,7 +119,10 @@ fn agent_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
 
 fn kind(text: &str) -> Result<RemediationKind, String> {
     let known = || RemediationKind::ALL.map(RemediationKind::as_str).join(", ");
-    RemediationKind::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or_else(|| format!("unknown kind of action; expected one of: {}", known()))
+    RemediationKind::ALL
+        .into_iter()
+        .find(|kind| kind.as_str() == text)
+        .ok_or_else(|| format!("unknown kind of action; expected one of: {}", known()))
 }
 
 /// Runs the command.
@@ -132,8 +135,9 @@ pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &Poli
         PolicyCommand::Show { .. } => super::print_json(&super::user_client(&wiring()?)?.policy().await?),
         PolicyCommand::Check { file, json } if rules::is_rules_file(file) => rules::check(file, *json),
         PolicyCommand::Rules { agent, shipped: true, json: true, .. } => {
- let rules = picket_rules::shipped(*agent);
- super::print_json(&serde_json::json!({ "agent": agent, "rules": rules }))}
+            let rules = picket_rules::shipped(*agent);
+            super::print_json(&serde_json::json!({ "agent": agent, "rules": rules }))
+        }
         PolicyCommand::Rules { agent, shipped: true, .. } => {
             print!("{}", picket_rules::shipped(*agent));
             Ok(())

@@ -59,7 +59,9 @@ fn describe(argument: &Arg) -> String {
     if choices.len() > 1 {
         text += &format!(" One of {}.", choices.join(", "));
     }
-    if let [default] = argument.get_default_values() && !default.is_empty() {
+    if let [default] = argument.get_default_values()
+        && !default.is_empty()
+    {
         text += &format!(" Default: `{}`.", default.display());
     }
     if let Some(variable) = argument.get_env() {

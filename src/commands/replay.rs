@@ -4,17 +4,17 @@
 use crate::roles::agent::{profile, retriever};
 use crate::roles::pager::Pager;
 use picket_adapters::clock::RunClock;
-use picket_nats::{JetStreamBus, StreamSettings, server};
-use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
-use picket_replay::{ReplayProgress, Recording, Target, open, play};
+use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_diagnosis::{EvidenceEngine, Settings as EngineSettings};
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
-use picket_agent_runtime::EarlyPolicy;
+use picket_nats::{JetStreamBus, StreamSettings, server};
+use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
+use picket_replay::{Recording, ReplayProgress, Target, open, play};
 use picket_state_machine::{InMemoryCoordinator, Settings};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -111,8 +111,9 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         found.recordings += 1;
         let before = bar.position();
         let progress = bar.clone();
-        let playing =
-            play(recording, &target, &http, &clock, clock.now(), move |played: ReplayProgress| progress.set_position(before + played.points));
+        let playing = play(recording, &target, &http, &clock, clock.now(), move |played: ReplayProgress| {
+            progress.set_position(before + played.points)
+        });
         tokio::pin!(playing);
         while in_time() {
             tokio::select! {

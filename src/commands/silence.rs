@@ -4,11 +4,11 @@
 use super::table;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use picket_nats::JetStreamBus;
 use picket_chatops::answers::silence::Proposal;
 use picket_chatops::answers::silence_requests::SilenceRequest;
 use picket_coordinator::tls::Identity;
 use picket_core::ports::{Bus as _, TopicValue};
+use picket_nats::JetStreamBus;
 use std::time::Duration;
 
 /// Allows for retries, which take some seconds if the Alertmanager does not answer.
@@ -23,11 +23,10 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
     let bus = wiring.bus().await?;
     let topic = format!("{}{incident}", Proposal::TOPIC_PREFIX);
     let seen = latest_value(&bus, &topic, 0).await?;
-    let seen =
-        seen.with_context(|| format!("no silence is proposed for `{incident}` (see docs/alerts.md)"))?;
+    let seen = seen.with_context(|| format!("no silence is proposed for `{incident}` (see docs/alerts.md)"))?;
     let proposal: Proposal = serde_json::from_slice(&seen.value)?;
     if !json {
-        let rows: Vec<_> = proposal.listed().into_iter().map(|alert| [alert]).collect();
+        let rows: Vec<_> = proposal.alert_lines().into_iter().map(|alert| [alert]).collect();
         table::print(["ALERT"], &rows, "no alerts");
     }
     let person = super::person();

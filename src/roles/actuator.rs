@@ -1,24 +1,22 @@
 //! `picket actuator`: carries out permitted actions in one cluster. It is the only role with write
 //! credentials.
 
-use picket_core::time::Clock;
 use super::write_access::WithWriteAccess;
-use crate::counted::Counted;
 use crate::cluster_executor::ClusterExecutor;
+use crate::counted::Counted;
 use crate::outer_lock;
 use crate::parts;
 use crate::wiring::{Wiring, executor};
 use picket_adapters::journal::FileJournal;
-use picket_sqlite::SqliteAuditLog;
+use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::ports::{AuditLog, Coordinator, Journal, RemediationExecutor};
-use picket_core::time::Timestamp;
+use picket_core::time::Clock;
 use picket_gitops::DeliveryWatch;
-use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
-use std::sync::Arc;
+use picket_sqlite::SqliteAuditLog;
 use std::time::Duration;
 
 /// How long one query to the ledger waits for a change, in real time.

@@ -1,7 +1,6 @@
 //! `picket agent --kind sre|finops|secops`: diagnoses incidents and proposes actions. It has no
 //! write access to any cluster.
 
-use picket_models::HttpModel;
 use super::pager::Pager;
 use crate::counted::Counted;
 use crate::parts;
@@ -9,17 +8,18 @@ use crate::team_library::{self, StoredLibrary};
 use crate::unattributed::Publisher;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
+use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::parts::Part;
 use picket_core::phase::Phase;
 use picket_core::policy::Policy;
-use picket_core::ports::{Coordinator as _, PortError, WorkReporter};
+use picket_core::ports::{Coordinator as _, PortError};
 use picket_diagnosis::model::{AdvisedEngine, Panel};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
 use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
-use picket_agent_runtime::EarlyPolicy;
+use picket_models::HttpModel;
 use picket_rules::EarlyRules;
 use std::path::Path;
 use std::sync::Arc;

@@ -3,8 +3,6 @@
 use crate::wiring::Wiring;
 use crate::{pages, parts, side_files};
 use anyhow::Context as _;
-use picket_nats::JetStreamBus;
-use picket_otlp::service_of_alert;
 use picket_chatops::answers::answerer::Pace;
 use picket_chatops::approver::PerPerson;
 use picket_chatops::people::PersonName;
@@ -15,6 +13,8 @@ use picket_coordinator::tls::Identity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
 use picket_core::parts::{Part, PartsView};
+use picket_nats::JetStreamBus;
+use picket_otlp::service_of_alert;
 use std::sync::Arc;
 use std::time::Duration;
 

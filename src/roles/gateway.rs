@@ -3,12 +3,12 @@
 use crate::parts;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
-use picket_otlp::{BusIngestor, GatewayConfig, ServerCertificate, TokenGrant, serve};
 use picket_core::config::ProbeDepth;
 use picket_core::parts::Part;
 use picket_core::ports::{PortError, PortResult, TelemetryIngestor, WorkReporter};
 use picket_core::signal::SignalBatch;
 use picket_files::TokenFile;
+use picket_otlp::{BusIngestor, GatewayConfig, ServerCertificate, TokenGrant, serve};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -117,7 +117,8 @@ impl<I, R: WorkReporter> ReportingIngestor<I, R> {
     fn report_health(&self, before: u64, is_serving: bool) -> u64 {
         let requests = self.requests.load(Ordering::Relaxed);
         if !is_serving {
-            self.reporter.record_step(Err(&PortError::Unavailable { what: "a listener of the gateway".into(), why: "it has ended".into() }));
+            self.reporter
+                .record_step(Err(&PortError::Unavailable { what: "a listener of the gateway".into(), why: "it has ended".into() }));
         } else if requests == before {
             self.reporter.record_step(Ok(()));
         }

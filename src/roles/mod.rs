@@ -12,8 +12,8 @@ pub mod pager;
 pub mod store;
 mod write_access;
 
-use picket_core::retry::Backoff;
 use picket_core::ports::{PortError, WorkReporter};
+use picket_core::retry::Backoff;
 use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
 

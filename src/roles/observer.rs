@@ -7,11 +7,10 @@ use crate::observer_reader::ObserverReader;
 use crate::prometheus::PrometheusConnection;
 use crate::wiring::Wiring;
 use crate::{pages, parts};
-use picket_prometheus;
+use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_detection::exporters::sampled_by_query;
-use picket_cluster_control::observer::{Observer, ObserverSettings};
 
 /// Real time between two steps.
 const STEP_MS: u64 = 250;
@@ -45,7 +44,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
             let cluster = cluster.clone();
             async move { PrometheusConnection::new(&cluster).await }
         };
-        tokio::spawn(prometheus::follow(configured.clone(), connect, sampled_by_query(), bus.clone(), wiring.clock))
+        tokio::spawn(picket_prometheus::follow(configured.clone(), connect, sampled_by_query(), bus.clone(), wiring.clock))
     });
     let pager = Counted(Pager::new(&config.mesh.page_url));
     let paging = tokio::spawn(pages::send(bus.clone(), cluster.into(), pager));

@@ -4,11 +4,11 @@
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use futures::StreamExt as _;
-use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_coordinator::tls::Identity;
 use picket_core::config::VectorDb;
 use picket_core::ports::Coordinator;
-use picket_store::{Answer, AnyStore, Follower, Journal, StoreOwner, StoreLocation, PostgresSettings, Question, Retention, SUBJECT};
+use picket_nats::{IncomingQuestion, JetStreamBus};
+use picket_store::{Answer, AnyStore, Follower, Journal, PostgresSettings, Question, Retention, SUBJECT, StoreLocation, StoreOwner};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

@@ -8,16 +8,15 @@ use crate::prometheus::remote_write_stanza;
 use crate::wiring::{CLOCK_VARIABLE, Wiring};
 use anyhow::{Context as _, bail};
 use picket_adapters::clock::RunClock;
-use picket_nats::server;
 use picket_coordinator::pki;
 use picket_core::config::{Cluster, Config};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::signal::clean_token;
 use picket_kubernetes::{ApiObjects, Kubeconfig};
+use picket_nats::server;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::task::JoinHandle;
 
 /// The person in whose name the dashboard submits commands.
 const PERSON: &str = "operator";
@@ -202,15 +201,7 @@ impl Mesh {
         let remote_write_file = folder.join("remote_write.yaml");
         write_secret(&remote_write_file, &remote_write_stanza(gateway, ingest_token))?;
         let page = format!("http://{}", wiring.config.mesh.dashboard_listen);
-        Ok(Self {
-            supervisor,
-            page,
-            collector_file,
-            sdk_file,
-            remote_write_file,
-            metrics: prometheus.message,
-            _lock: lock,
-        })
+        Ok(Self { supervisor, page, collector_file, sdk_file, remote_write_file, metrics: prometheus.message, _lock: lock })
     }
 
     /// Restarts components that have exited.

@@ -1,8 +1,8 @@
 //! Finds the Prometheus of a cluster by the labels and names that common installations give its Service.
 
 use crate::prometheus::PrometheusConnection;
-use picket_prometheus::Prometheus;
 use picket_kubernetes::{ApiObjects, Kind, Objects, ServiceAddress};
+use picket_prometheus::Prometheus;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -37,7 +37,10 @@ pub struct Search {
 pub async fn find(objects: ApiObjects, namespaces: &[String]) -> Search {
     tokio::time::timeout(SEARCH_TIMEOUT, search(objects, namespaces)).await.unwrap_or_else(|_| Search {
         url: None,
-        message: format!("The search for a Prometheus took longer than {} s and was ended; name it with --prometheus URL.", SEARCH_TIMEOUT.as_secs()),
+        message: format!(
+            "The search for a Prometheus took longer than {} s and was ended; name it with --prometheus URL.",
+            SEARCH_TIMEOUT.as_secs()
+        ),
     })
 }
 

@@ -1,6 +1,6 @@
 //! Tests the coordinator's commands with real nodes and a real CA.
 
-use crate::run::{lock_mesh, free_port, picket};
+use crate::run::{free_port, lock_mesh, picket};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

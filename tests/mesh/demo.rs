@@ -2,7 +2,7 @@
 //!
 //! Every run must satisfy all invariants. The targets for detection, diagnosis and repair also depend on chance, because the p95 of sixteen incidents is their maximum. If one run misses them, a second run must meet them.
 
-use crate::run::{lock_mesh, free_port, picket};
+use crate::run::{free_port, lock_mesh, picket};
 
 /// Maximum number of runs until the test fails.
 const RUNS_MAX: usize = 2;

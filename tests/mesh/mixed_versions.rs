@@ -1,6 +1,6 @@
 //! Tests a rolling upgrade of the coordinator's nodes.
 
-use crate::run::{lock_mesh, free_port};
+use crate::run::{free_port, lock_mesh};
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
 use picket_coordinator_simulation::actors::fleet;

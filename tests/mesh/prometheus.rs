@@ -4,7 +4,7 @@
 //! The API server and the exporters belong to a simulated cluster. Prometheus is the Debian package, and starts with twelve minutes
 //! of the cluster's history.
 
-use crate::run::{lock_mesh, free_port, picket};
+use crate::run::{free_port, lock_mesh, picket};
 use axum::Router;
 use axum::extract::{Path, RawQuery};
 use axum::routing::get;
@@ -213,7 +213,13 @@ async fn detects_faults_through_discovered_prometheus() {
         }
         let has_ended = up.try_wait().unwrap().is_some();
         let logs = || ["observer", "agents"].map(|part| output_text(&format!("state/picket/up/lab/logs/{part}.log"))).join("\n");
-        assert!(begun.elapsed() < DETECTION_TIMEOUT && !has_ended, "told: {after_s:?}\n{}\n{}\n{}", output_text("out"), output_text("err"), logs());
+        assert!(
+            begun.elapsed() < DETECTION_TIMEOUT && !has_ended,
+            "told: {after_s:?}\n{}\n{}\n{}",
+            output_text("out"),
+            output_text("err"),
+            logs()
+        );
     }
     println!("seconds from the onset of a fault to its incident: {after_s:?}");
     drop(up.stdin.take());

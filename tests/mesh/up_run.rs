@@ -1,6 +1,6 @@
 //! Runs `picket up` as a child process with an API server on a loopback address.
 
-use crate::run::{lock_mesh, free_port, picket};
+use crate::run::{free_port, lock_mesh, picket};
 use picket_core::config::Config;
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;

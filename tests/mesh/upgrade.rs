@@ -1,6 +1,6 @@
 //! Tests that this version opens what released versions stored.
 
-use crate::run::{lock_mesh, free_port, picket};
+use crate::run::{free_port, lock_mesh, picket};
 use picket_core::config::Config;
 use serde_json::Value;
 use std::path::Path;

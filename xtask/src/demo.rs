@@ -14,8 +14,8 @@ pub fn run(options: &[String]) -> anyhow::Result<()> {
     dashboard::build()?;
     let binary = build()?;
     if let Err(error) = model::ensure(&binary) {
- eprintln!("{error:#}; the demo searches runbooks by keywords only");
-}
+        eprintln!("{error:#}; the demo searches runbooks by keywords only");
+    }
     let status = Command::new(&binary).arg("demo").args(options).status();
     let status = status.with_context(|| format!("{} cannot be run", binary.display()))?;
     if status.success() { Ok(()) } else { bail!("the demo ended with {status}") }

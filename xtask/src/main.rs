@@ -61,7 +61,9 @@ fn main() -> ExitCode {
         Command::Dashboard => dashboard::build().map(|dist| println!("the page is in {}", dist.display())),
         Command::Bench(command) => bench::run(&command),
         Command::Eval(options) => eval::run(&options),
-        Command::Model => demo::build().and_then(|picket| model::ensure(&picket)).map(|folder| println!("the model is in {}", folder.display())),
+        Command::Model => {
+            demo::build().and_then(|picket| model::ensure(&picket)).map(|folder| println!("the model is in {}", folder.display()))
+        }
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,

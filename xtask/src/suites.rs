@@ -12,8 +12,15 @@ use std::time::{Duration, Instant};
 /// Every package except the dashboard page and this one. The build includes planted faults, which
 /// stay off until a test turns one on. A second build without them would take as long as the first,
 /// because almost everything depends on the packages that contain them.
-const PRODUCT: &[&str] =
-    &["--workspace", "--exclude", "picket-dashboard-ui", "--exclude", "xtask", "--features", "picket-mesh-simulation/planted-faults,picket/etcd-client"];
+const PRODUCT: &[&str] = &[
+    "--workspace",
+    "--exclude",
+    "picket-dashboard-ui",
+    "--exclude",
+    "xtask",
+    "--features",
+    "picket-mesh-simulation/planted-faults,picket/etcd-client",
+];
 /// xtask is built separately, so that its dependencies have the same features as in the build of
 /// `cargo xtask` and are not compiled again.
 const XTASK: &[&str] = &["--package", "xtask"];

@@ -192,10 +192,7 @@ impl ProgramQueue {
 /// Returns an error if a program cannot be started, or if `cpu_bound` names one that was not built.
 pub fn run(programs: Vec<TestProgram>, options: &Options<'_>) -> Result<Tally> {
     for source in options.cpu_bound {
-        ensure!(
-            programs.iter().any(|program| program.source == *source),
-            "no test program is built from {source}; was it renamed?"
-        );
+        ensure!(programs.iter().any(|program| program.source == *source), "no test program is built from {source}; was it renamed?");
     }
     let waiting = Mutex::new(ProgramQueue::new(programs, options.cpu_bound));
     let total = Mutex::new(Tally::default());

@@ -3,17 +3,17 @@
 //! abstention with its reason.
 
 use crate::calibration::Calibrator;
-use crate::experience::{find_post_mortem, reject_repeated_failure, describe_post_mortem};
-use crate::obstacle::{obstacle, takes_all_pods};
+use crate::experience::{describe_post_mortem, find_post_mortem, reject_repeated_failure};
 use crate::intervals::window_ms;
-use crate::self_healing::{self_healing_reason, manual_rollback_reason};
+use crate::obstacle::{obstacle, takes_all_pods};
 use crate::rank::rank;
 use crate::reason::{ScoredCause, cause_words, weigh};
 use crate::remedy::remedy_of;
 use crate::retrieve::Retriever;
+use crate::self_healing::{manual_rollback_reason, self_healing_reason};
 use crate::sentence;
-use crate::signs::{figures, describe_idle_time, words};
-use crate::validate::{Rejection, supports, check_no_rival, validate};
+use crate::signs::{describe_idle_time, figures, words};
+use crate::validate::{Rejection, check_no_rival, supports, validate};
 use picket_core::action::{Action, RemediationKind, Reversibility};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::cause::Cause;
@@ -137,7 +137,8 @@ impl EvidenceEngine {
         let confidence = |candidate: &ScoredCause| calibrator.apply(candidate.probability);
         // Overlapping faults can have several true causes. Prefer those that this agent handles,
         // then those on the service with the main symptom.
-        let mut sure: Vec<_> = (0..weighed.len()).filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].cause)).collect();
+        let mut sure: Vec<_> =
+            (0..weighed.len()).filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].cause)).collect();
         sure.sort_by(|a, b| {
             let order = |w: &ScoredCause| (w.cause.agent() != incident.agent, w.service != incident.service);
             order(&weighed[*a]).cmp(&order(&weighed[*b])).then(weighed[*b].score.total_cmp(&weighed[*a].score))

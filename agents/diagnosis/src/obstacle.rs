@@ -78,7 +78,10 @@ mod tests {
     #[test]
     fn reports_tiny_limit_as_typo() {
         let limit = |bytes: f64| Readings { memory_limit_bytes: Some(bytes), ..Readings::default() };
-        assert_eq!(obstacle_text(&limit(0.5), None), "its memory limit of 500m is 0.5 bytes, which looks like a typo: 500M or 500Mi was probably meant");
+        assert_eq!(
+            obstacle_text(&limit(0.5), None),
+            "its memory limit of 500m is 0.5 bytes, which looks like a typo: 500M or 500Mi was probably meant"
+        );
         assert!(obstacle_text(&limit(512.0), None).contains("512Mi was probably meant"));
         assert_eq!(obstacle_text(&limit(64.0 * MIB), None), "");
     }

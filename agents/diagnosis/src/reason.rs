@@ -199,7 +199,7 @@ fn unexplained(
     shown: &BTreeSet<(&ServiceId, Symptom)>,
     near: &Reach,
 ) -> Vec<(f64, String)> {
-    debug_assert!(!profile.standalone, "a cause with its own sensor is not weighed against others' symptoms");
+    assert!(!profile.standalone, "a cause with its own sensor is not weighed against others' symptoms");
     let mut left = weights::UNEXPLAINED_MAX;
     let mut found = Vec::new();
     let mut services = BTreeSet::new();

@@ -1,8 +1,8 @@
 //! Chooses the remedy for a weighed cause. If the evidence is too weak to act on, there is none.
 
 use crate::engine::object;
-use crate::self_healing::manual_rollback_reason;
 use crate::reason::ScoredCause;
+use crate::self_healing::manual_rollback_reason;
 use crate::signs::SERIOUS_FINDING_SCORE;
 use crate::size::remedy_for;
 use picket_core::action::Action;

@@ -3,12 +3,12 @@
 //! the best passages again.
 
 use crate::bm25::Bm25;
-use crate::semantic_index::{SemanticIndex, Owners, normalised_some};
 use crate::passages::{Chunk, cut};
+use crate::semantic_index::{Owners, SemanticIndex, normalised_some};
 use crate::team::{FoundPassage, ShortVector, TeamLibrary};
 use picket_core::ids::DocumentId;
 use picket_core::knowledge::{Document, Passage};
-use picket_core::ports::{Embedder, KnowledgeBase, PairScorer, PortError, PortResult};
+use picket_core::ports::{Embedder, PairScorer, PortError, PortResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -198,16 +198,6 @@ impl Retriever {
             cause: document.cause,
             remedies: document.remedies.clone(),
         }
-    }
-}
-
-impl KnowledgeBase for Retriever {
-    async fn search(&self, query: &str, top_k: usize) -> PortResult<Vec<Passage>> {
-        Self::search(self, query, top_k)
-    }
-
-    async fn document(&self, id: &DocumentId) -> PortResult<Option<Document>> {
-        Ok(self.get(id).cloned())
     }
 }
 

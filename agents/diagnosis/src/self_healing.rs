@@ -99,7 +99,8 @@ fn settling(incident: &Incident, context: &DiagnosisContext, leading: Option<Cau
     }
     incident.services.iter().find_map(|service| {
         let reported_ms = |least_ms, reports| window_ms(least_ms, reports, service, context);
-        let least_ms = if reports_rarely(service, context) { settings.rollout_grace_ms.max(GRACE_RARE_MS) } else { settings.rollout_grace_ms };
+        let least_ms =
+            if reports_rarely(service, context) { settings.rollout_grace_ms.max(GRACE_RARE_MS) } else { settings.rollout_grace_ms };
         let longest_ms = reported_ms(settings.rollout_settles_ms.max(least_ms), GRACE_REPORTS);
         let change = change_before(service, ChangeKind::Deployment, context.now, longest_ms, context)?;
         let symptoms = incident.symptoms_of(service);

@@ -56,10 +56,14 @@ pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&ScoredCaus
         return format!("{} has had no requests so far: {why}.", incident.service.name);
     }
     let (subject, harm) = harm(incident, &incident.service);
-    let best = best.map(|b| format!("{} on {} is the best candidate at {:.0} %", cause_words(b.cause), b.service.name, b.probability * 100.0));
+    let best =
+        best.map(|b| format!("{} on {} is the best candidate at {:.0} %", cause_words(b.cause), b.service.name, b.probability * 100.0));
     let reason = match why {
         Abstention::UnknownCause => {
-            format!("nothing in the catalogue explains it{}; an operator should investigate", best.map(|b| format!(" ({b})")).unwrap_or_default())
+            format!(
+                "nothing in the catalogue explains it{}; an operator should investigate",
+                best.map(|b| format!(" ({b})")).unwrap_or_default()
+            )
         }
         Abstention::LowConfidence { percent } => {
             format!("{} and {percent} % is not sure enough", best.unwrap_or_else(|| "no cause stands out".to_owned()))

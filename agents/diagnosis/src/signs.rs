@@ -2,7 +2,7 @@
 
 use crate::intervals::{container_window_ms, window_ms};
 pub use crate::reach::{callees_of, callers_of};
-pub use crate::words::{figures, describe_idle_time, words};
+pub use crate::words::{describe_idle_time, figures, words};
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::ServiceId;
@@ -341,7 +341,8 @@ impl<'a> Observer<'a> {
         let yes_or_no = |yes: bool, source: E, at: Option<Timestamp>, if_yes: String, if_no: String| {
             answer(yes, if yes { if_yes } else { if_no }, source, at)
         };
-        let unread = |what: &str| Observation { present: None, text: format!("no reading of {what} of {name}"), source: E::Absence, at: now };
+        let unread =
+            |what: &str| Observation { present: None, text: format!("no reading of {what} of {name}"), source: E::Absence, at: now };
         match sign {
             Sign::Shows(symptom) => {
                 let words = words(symptom);
@@ -393,7 +394,8 @@ impl<'a> Observer<'a> {
                 }
             }
             Sign::OwnResourceProblem => by(
-                self.on(self.service).find(|a| is_local_symptom(a.symptom) && (!is_standalone(a.symptom) || a.symptom == Symptom::DiskFilling)),
+                self.on(self.service)
+                    .find(|a| is_local_symptom(a.symptom) && (!is_standalone(a.symptom) || a.symptom == Symptom::DiskFilling)),
                 &format!("{name} has trouble of its own"),
                 &format!("memory, CPU, pods and connections of {name} are as usual"),
             ),

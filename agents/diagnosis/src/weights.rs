@@ -77,9 +77,9 @@ pub struct Profile {
 }
 
 use Sign::{
-    CalleeUnhealthy, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, Degraded, FirstToShow, SeriousFinding, KnownPeer, MemoryForecast,
+    CalleeUnhealthy, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, Degraded, FirstToShow, KnownPeer, MemoryForecast,
     MemoryRampLong, MemoryRampShort, NoTraffic, OneNodeOnly, OwnResourceProblem, RequestsWait, RolloutJustBefore, RolloutRecent,
-    ScaledToZero, Shows, SpreadUnrelated, TrafficAbove, TrafficSustained, Unmeasured, WorkingSetAtLimit,
+    ScaledToZero, SeriousFinding, Shows, SpreadUnrelated, TrafficAbove, TrafficSustained, Unmeasured, WorkingSetAtLimit,
 };
 use Symptom as S;
 

@@ -4,8 +4,8 @@
 mod price;
 mod waste;
 
-use picket_core::ids::AgentKind;
 use picket_agent_runtime::AgentProfile;
+use picket_core::ids::AgentKind;
 
 #[must_use]
 pub fn profile() -> AgentProfile {

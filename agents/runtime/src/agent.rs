@@ -1,33 +1,25 @@
 //! Diagnoses incidents, proposes actions, and follows them in the ledger.
 
-use crate::{AgentPorts, AgentProfile, AgentSettings, Case};
 use crate::case::{NextStep, is_incident_open};
 use crate::cluster::ClusterView;
 use crate::denials::Denials;
 use crate::experience::{Experience, post_mortem};
 use crate::ledger_symptoms::backward_compatible;
-use crate::left_open::resolve_left_open;
-use picket_core::pages::has_open_page;
+use crate::{AgentPorts, AgentProfile, AgentSettings, Case};
 use picket_core::action::{Action, Remediation};
-use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
+use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortError, PortResult, Readings, SafetyPolicyEngine,
-};
+use picket_core::pages::has_open_page;
+use picket_core::ports::{Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine};
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
-use picket_detection::{CorrelationSettings, DetectionSettings, Detector, IncidentEvent, UnattributedSignals};
+use picket_detection::IncidentEvent;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-
-
-
 
 /// How long the agent remembers Picket's own actions.
 const ACTS_KEPT_MS: i64 = 15 * 60_000;
@@ -81,10 +73,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
     }
 
-
-
-
-
     /// Opens, updates or resolves the case of one of this agent's incidents.
     pub(crate) async fn handle_event(&mut self, event: IncidentEvent, view: &ClusterView, now: Timestamp) -> PortResult<()> {
         // Further symptoms usually follow the first ones, and late metrics must have arrived.
@@ -117,11 +105,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
         Ok(())
     }
-
-
-
-
-
 
     async fn publish(&self, id: &IncidentId) -> PortResult<()> {
         let Some(case) = self.cases.get(id) else { return Ok(()) };

@@ -1,10 +1,8 @@
 //! The view of one cluster that the agents of a process share.
 
-use super::left_open::{SEEN_AFTER_MS, SEEN_AFTER_REPORTS};
 use super::facts_cache::FactsCache;
+use super::left_open::{SEEN_AFTER_MS, SEEN_AFTER_REPORTS};
 use super::{AgentProfile, AgentSettings};
-use picket_detection::intake::{Intake, BacklogTicker};
-use picket_core::topics;
 use picket_core::calibration::Reliability;
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::{GraphSnapshot, ServiceGraph};
@@ -15,6 +13,8 @@ use picket_core::post_mortem::PostMortem;
 use picket_core::severity::has_impact;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
+use picket_core::topics;
+use picket_detection::intake::{BacklogTicker, Intake};
 use picket_detection::{CorrelationSettings, Correlator, Detector, IncidentEvent, UnattributedSignals};
 use std::sync::Arc;
 
@@ -54,7 +54,11 @@ impl ClusterView {
         let kinds: Vec<_> = profiles.iter().map(|profile| profile.kind.as_str()).collect();
         let name = format!("agent-{}-{}", kinds.join("-"), settings.name);
         let correlators = profiles.iter().map(|profile| {
-            let settings = CorrelationSettings { agent: Some(profile.kind), id_prefix: format!("inc-{}-{}", profile.kind, settings.name), ..settings.correlation.clone() };
+            let settings = CorrelationSettings {
+                agent: Some(profile.kind),
+                id_prefix: format!("inc-{}-{}", profile.kind, settings.name),
+                ..settings.correlation.clone()
+            };
             (profile.clone(), Correlator::new(settings, cluster.clone()))
         });
         Self {
@@ -130,12 +134,7 @@ impl ClusterView {
     }
 
     /// Reads telemetry, and updates the baselines and the correlation when they are due.
-    pub(super) async fn detect<B: Bus>(
-        &mut self,
-        bus: &B,
-        settings: &AgentSettings,
-        now: Timestamp,
-    ) -> PortResult<Vec<IncidentEvent>> {
+    pub(super) async fn detect<B: Bus>(&mut self, bus: &B, settings: &AgentSettings, now: Timestamp) -> PortResult<Vec<IncidentEvent>> {
         let mut backlog = (!self.is_live(now)).then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
         let detector = &mut self.detector;
         let take = |signal: &Signal| {
@@ -187,7 +186,6 @@ impl ClusterView {
         events
     }
 
-
     /// Returns the time up to which the metrics are complete at `now`.
     pub(super) const fn seen_until(&self, now: Timestamp) -> Timestamp {
         self.detector.seen_until(now)
@@ -221,24 +219,24 @@ impl ClusterView {
     }
 }
 
-    /// Returns the readings from telemetry, completed with values from the cluster's API.
-    fn merged_readings(detector: &Detector, facts_cache: &FactsCache, service: &ServiceId, now: Timestamp) -> Readings {
-        let seen = detector.readings(service, now);
-        let Some(known) = facts_cache.readings.get(service) else { return seen };
-        Readings {
-            memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
-            cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
-            memory_request_bytes: known.memory_request_bytes.or(seen.memory_request_bytes),
-            replicas_desired: known.replicas_desired.or(seen.replicas_desired),
-            replicas_before_zero: known.replicas_before_zero,
-            revision: known.revision.or(seen.revision),
-            autoscaler: known.autoscaler.clone(),
-            // Telemetry contains the container that reported last, which does not identify the main one among several.
-            container: known.container.clone().or_else(|| seen.container.clone().filter(|_| known.containers.is_empty())),
-            containers: known.containers.clone(),
-            ..seen
-        }
+/// Returns the readings from telemetry, completed with values from the cluster's API.
+fn merged_readings(detector: &Detector, facts_cache: &FactsCache, service: &ServiceId, now: Timestamp) -> Readings {
+    let seen = detector.readings(service, now);
+    let Some(known) = facts_cache.readings.get(service) else { return seen };
+    Readings {
+        memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
+        cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
+        memory_request_bytes: known.memory_request_bytes.or(seen.memory_request_bytes),
+        replicas_desired: known.replicas_desired.or(seen.replicas_desired),
+        replicas_before_zero: known.replicas_before_zero,
+        revision: known.revision.or(seen.revision),
+        autoscaler: known.autoscaler.clone(),
+        // Telemetry contains the container that reported last, which does not identify the main one among several.
+        container: known.container.clone().or_else(|| seen.container.clone().filter(|_| known.containers.is_empty())),
+        containers: known.containers.clone(),
+        ..seen
     }
+}
 
 /// Returns whether the next tick is due. Senders report at a fixed interval, so ticks follow their reports. An independent timer would see new data half an interval later on average.
 fn is_due(last: Tick, now: Tick, all_in: bool, tick_ms: i64) -> bool {

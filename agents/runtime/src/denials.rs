@@ -93,7 +93,8 @@ mod tests {
         let denial = Denial { incident: "first".into(), service: service.clone(), kind, cause, at: Timestamp(100) };
         let denials = Denials([denial].into());
         let restart = Action { service: service.clone(), remediation: Remediation::RolloutRestart };
-        let applies = |incident, cause, known: &[&str]| denials.is_denied_for(&incident, cause, &restart, |id| known.contains(&id.as_str()));
+        let applies =
+            |incident, cause, known: &[&str]| denials.is_denied_for(&incident, cause, &restart, |id| known.contains(&id.as_str()));
         assert!(applies(incident("first", 150), Cause::MemoryLeak, &["first"]), "the incident itself, whatever is found to be its cause");
         assert!(!applies(incident("second", 50), cause, &["first", "second"]), "another incident of the same time");
         assert!(applies(incident("second", 50), cause, &["second"]), "the same incident after a restart");

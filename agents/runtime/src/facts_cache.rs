@@ -1,9 +1,9 @@
 //! Caches the facts that a cluster's observer publishes.
 
-use picket_core::topics::{self, PublishedFacts, PublishedService};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult, Readings};
+use picket_core::topics::{self, PublishedFacts, PublishedService};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -55,7 +55,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         // The status has the phases and the coordinator's time. It is read before any evidence, so the evidence can only be younger than it claims [M9].
         let status = if has_work { Some(self.agents[0].ports.coordinator.status().await?) } else { None };
         self.detect(now).await?;
-if has_work { for agent in &mut self.agents { agent.experience.refresh(&agent.ports.bus).await?; } }
+        if has_work {
+            for agent in &mut self.agents {
+                agent.experience.refresh(&agent.ports.bus).await?;
+            }
+        }
         self.ledger_revision = revision;
         let mut result = Ok(());
         for agent in &mut self.agents {
@@ -72,7 +76,11 @@ if has_work { for agent in &mut self.agents { agent.experience.refresh(&agent.po
     async fn changed_entries(&self) -> PortResult<(Vec<LedgerEntry>, u64)> {
         let coordinator = &self.agents[0].ports.coordinator;
         let page = coordinator.watch(self.ledger_revision, 0).await?;
-        let entries = if page.compacted { coordinator.entries(ENDED_ENTRIES_MAX).await? } else { page.changes.into_iter().map(|change| change.entry).collect() };
+        let entries = if page.compacted {
+            coordinator.entries(ENDED_ENTRIES_MAX).await?
+        } else {
+            page.changes.into_iter().map(|change| change.entry).collect()
+        };
         Ok((entries, page.revision))
     }
 

@@ -1,12 +1,10 @@
 //! The SecOps agent, which handles security problems. It uses the security findings and certificate
 //! warnings of the common detection and adds none.
 
-use picket_core::ids::AgentKind;
 use picket_agent_runtime::AgentProfile;
+use picket_core::ids::AgentKind;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile { kind: AgentKind::SecOps, findings: None, monthly_saving_usd: |_, _| None, patient: false }
 }
-
-

@@ -1,10 +1,9 @@
 //! Calls to the coordinator. Each call has a deadline and is retried on other nodes
 //! under the same request id.
 
-use picket_core::retry::Backoff;
+use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, command_connector};
 use crate::errors::FailedAttempt;
 use crate::identity;
-use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, command_connector};
 use crate::once::SingleUseIds;
 use crate::route::Route;
 use bytes::Bytes;
@@ -15,6 +14,7 @@ use picket_core::membership::MemberRequest;
 use picket_core::permit::Permit;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator, PortError, PortResult};
+use picket_core::retry::Backoff;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::de::DeserializeOwned;
 use std::path::Path;
@@ -249,7 +249,14 @@ impl CoordinatorClient {
         BACKOFF.delay_after(failures, requested, draw)
     }
 
-    async fn attempt(&self, call: &Call<'_>, name: &str, node: usize, timeout: Duration, max_bytes: usize) -> Result<Vec<u8>, FailedAttempt> {
+    async fn attempt(
+        &self,
+        call: &Call<'_>,
+        name: &str,
+        node: usize,
+        timeout: Duration,
+        max_bytes: usize,
+    ) -> Result<Vec<u8>, FailedAttempt> {
         let route = &self.inner.route;
         let url = format!("{}{}", route.url(node), call.path());
         let request = match call {
@@ -291,7 +298,8 @@ impl CoordinatorClient {
             return Err(FailedAttempt::from_status(502, &[], name));
         };
         if answered.kind != answer::DONE {
-            let (status, problem) = payload.split_first_chunk().map_or((502, &[][..]), |(status, json)| (u16::from_le_bytes(*status), json));
+            let (status, problem) =
+                payload.split_first_chunk().map_or((502, &[][..]), |(status, json)| (u16::from_le_bytes(*status), json));
             return Err(FailedAttempt::from_status(status, problem, name));
         }
         route.record_answer(node, leader.as_deref(), Instant::now());

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use picket_coordinator_transport::client::{ALPN, call_kind};
-use picket_coordinator_transport::connection::{Connection, CallFailure};
+use picket_coordinator_transport::connection::{CallFailure, Connection};
 use picket_coordinator_transport::frame::{FRAME_MAX_BYTES, Frame, FrameReader};
 use rustls::pki_types::ServerName;
 use std::convert::Infallible;

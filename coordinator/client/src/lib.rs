@@ -3,10 +3,10 @@
 
 mod backup;
 mod client;
+mod connection;
 mod errors;
 pub mod guard;
 mod identity;
-mod connection;
 mod membership;
 mod once;
 mod route;

@@ -63,10 +63,7 @@ impl Problem {
 
     /// 429: too many calls in progress.
     pub fn full(what: &str) -> Self {
-        Self {
-            retry_after_ms: Some(100),
-            ..Self::new(StatusCode::TOO_MANY_REQUESTS, what, "too many calls are in progress on this node")
-        }
+        Self { retry_after_ms: Some(100), ..Self::new(StatusCode::TOO_MANY_REQUESTS, what, "too many calls are in progress on this node") }
     }
 
     /// Returns true for problems made by [`Self::unavailable`].

@@ -82,7 +82,13 @@ async fn tls_handshake(stream: TcpStream, acceptor: TlsAcceptor) -> Result<(TlsS
     Ok((stream, caller))
 }
 
-async fn connection(stream: TlsStream<TcpStream>, caller: Caller, slots: &ConnectionSlots, router: Router, node: Arc<Node>) -> Result<(), String> {
+async fn connection(
+    stream: TlsStream<TcpStream>,
+    caller: Caller,
+    slots: &ConnectionSlots,
+    router: Router,
+    node: Arc<Node>,
+) -> Result<(), String> {
     let Some(_slot) = slots.take(&caller.0) else {
         metrics::counter!("picket_coordinator_connections_refused_total").increment(1);
         return Err(format!("the connection limit for {} or for all clients is reached", caller.0));

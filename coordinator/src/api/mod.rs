@@ -9,15 +9,14 @@ mod member_routes;
 mod node_calls;
 mod openapi;
 pub mod peer_calls;
-mod slots;
 pub mod reads;
 mod rules;
+mod slots;
 mod submitted;
 pub mod writes;
 
-use picket_core::time::Clock;
 use crate::raft::machine::Machine;
-use crate::raft::{Host, LogCommand, TypeConfig, EncodedRequest};
+use crate::raft::{EncodedRequest, Host, LogCommand, TypeConfig};
 use axum::Router;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -26,7 +25,7 @@ use error::Problem;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_core::coordination::Proposer;
 use picket_core::ids::Principal;
-use picket_core::time::Timestamp;
+use picket_core::time::Clock;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -44,7 +43,6 @@ const CALLS_MAX: usize = 1024;
 /// Maximum number of watches in progress. It is separate from `CALLS_MAX` because watches mostly
 /// wait.
 const WATCHES_MAX: usize = 512;
-
 
 /// State shared by all routes of a node.
 pub struct Node<C: Host = TypeConfig> {
@@ -103,7 +101,9 @@ impl<C: Host> Node<C> {
     /// Builds the error for a call that needs a leader when this node knows none.
     pub(crate) fn no_leader(&self, what: &str) -> Problem {
         match self.removed.get() {
-            Some(()) => Problem::unavailable(what, format!("node {} was removed from its group: use another node and shut this one down", self.id)),
+            Some(()) => {
+                Problem::unavailable(what, format!("node {} was removed from its group: use another node and shut this one down", self.id))
+            }
             None => Problem::unavailable(what, "there is no leader at the moment"),
         }
     }

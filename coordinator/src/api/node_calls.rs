@@ -78,7 +78,9 @@ fn check_greeting(node: &Node, principal: &Principal, greeting: &Greeting) -> Re
         return Err(format!("this is node {me}, not node {}: one of the addresses is wrong", greeting.to));
     }
     if greeting.settings != node.peers.settings_digest() {
-        let why = format!("nodes {caller} and {me} have different settings and would apply commands differently; start both with the same settings");
+        let why = format!(
+            "nodes {caller} and {me} have different settings and would apply commands differently; start both with the same settings"
+        );
         tracing::warn!(why, "another node was refused");
         return Err(why);
     }

@@ -81,11 +81,14 @@ impl Operation {
         }
         let mut responses = Map::new();
         let content = |schema: Schema, kind: &str| json!({ kind: { "schema": schema } });
-        responses.insert("200".to_owned(), json!({ "description": "Done.", "content": content((self.response_schema)(schemas), self.content) }));
+        responses
+            .insert("200".to_owned(), json!({ "description": "Done.", "content": content((self.response_schema)(schemas), self.content) }));
         for status in self.problems {
             let problem = schemas.subschema_for::<Problem>();
-            responses
-                .insert(status.to_string(), json!({ "description": describe_status(*status), "content": content(problem, "application/json") }));
+            responses.insert(
+                status.to_string(),
+                json!({ "description": describe_status(*status), "content": content(problem, "application/json") }),
+            );
         }
         let mut operation = json!({ "summary": self.summary, "parameters": parameters, "responses": responses });
         if let Some(body) = self.body {

@@ -4,7 +4,7 @@ use super::error::Problem;
 use crate::raft::codec;
 use crate::raft::link::CallError;
 use crate::raft::network::{self, Peers};
-use crate::raft::wire::{ForwardedCommand, ReadIndex, ForwardHeader, call_kind};
+use crate::raft::wire::{ForwardHeader, ForwardedCommand, ReadIndex, call_kind};
 use picket_coordinator_transport::frame::Frame;
 use picket_core::coordination::Answer;
 use picket_core::membership::MembersView;

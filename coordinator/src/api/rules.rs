@@ -3,7 +3,7 @@
 
 use super::error::Problem;
 use crate::raft::machine::Machine;
-use crate::raft::{Host, EncodedRequest};
+use crate::raft::{EncodedRequest, Host};
 use picket_core::coordination::{Command, Request};
 use picket_core::ids::AgentKind;
 use picket_core::policy::Policy;
@@ -39,7 +39,9 @@ impl RuleCache {
     pub(super) fn prepare<C: Host>(&self, machine: &Machine<C>, encoded: EncodedRequest) -> Result<EncodedRequest, Problem> {
         let Request { request_id, command } = encoded.request();
         match command {
-            Command::ProposeRuled { .. } => Err(Problem::bad_request(WHAT, "only the leader may record the result of the rules; send `propose` instead")),
+            Command::ProposeRuled { .. } => {
+                Err(Problem::bad_request(WHAT, "only the leader may record the result of the rules; send `propose` instead"))
+            }
             Command::SetPolicy { policy } => check(policy).map(|()| encoded),
             Command::Propose { proposal } => {
                 let command = Command::ProposeRuled { proposal: proposal.clone(), ruled: Box::new(self.evaluate(machine, proposal)) };

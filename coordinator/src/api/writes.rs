@@ -5,7 +5,7 @@ use super::peer_calls::PeerCalls as _;
 use super::{Node, SUBMIT_TIMEOUT};
 use crate::planted::{Fault, is_planted};
 use crate::raft::wire::ForwardedCommand;
-use crate::raft::{Effect, Host, LogCommand, EncodedRequest};
+use crate::raft::{Effect, EncodedRequest, Host, LogCommand};
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::type_config::alias::InstantOf;
@@ -25,7 +25,11 @@ const LEADER_WAIT: Duration = Duration::from_secs(1);
 /// # Errors
 /// The [`Problem`]'s status tells whether the command may have been applied.
 pub async fn submit<C: Host>(node: &Node<C>, principal: Principal, encoded: EncodedRequest) -> Result<Answer, Problem> {
-    if node.leader().await == Some(node.id) { propose(node, principal, encoded).await } else { forward_to_leader(node, principal, encoded).await }
+    if node.leader().await == Some(node.id) {
+        propose(node, principal, encoded).await
+    } else {
+        forward_to_leader(node, principal, encoded).await
+    }
 }
 
 async fn forward_to_leader<C: Host>(node: &Node<C>, principal: Principal, encoded: EncodedRequest) -> Result<Answer, Problem> {

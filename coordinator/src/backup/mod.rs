@@ -7,5 +7,5 @@
 mod file;
 mod restore;
 
-pub use file::{Backup, BackupError, Header, BackupMetadata, read, save};
-pub use restore::{RestoreGroupError, RestoredGroup, NewGroup, restore};
+pub use file::{Backup, BackupError, BackupMetadata, Header, read, save};
+pub use restore::{NewGroup, RestoreGroupError, RestoredGroup, restore};

@@ -1,6 +1,6 @@
 //! [`Disk`] on the real file system.
 
-use super::{Disk, SyncMode, OpenMode, OpenFile};
+use super::{Disk, OpenFile, OpenMode, SyncMode};
 use futures::executor::block_on;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::future::Future;

@@ -2,7 +2,7 @@
 //! content.
 
 use super::LogError;
-use crate::disk::{Disk, SyncMode, OpenMode, OpenFile as _};
+use crate::disk::{Disk, OpenFile as _, OpenMode, SyncMode};
 use sha2::{Digest as _, Sha256};
 use std::path::{Path, PathBuf};
 

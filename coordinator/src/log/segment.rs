@@ -3,7 +3,7 @@
 use super::LogError;
 use super::durable;
 use super::record::{self, Record};
-use crate::disk::{Disk, SyncMode, OpenMode, OpenFile as _};
+use crate::disk::{Disk, OpenFile as _, OpenMode, SyncMode};
 use crate::planted::{Fault, is_planted};
 use std::path::{Path, PathBuf};
 

@@ -4,7 +4,7 @@
 use super::catalog::{Catalog, TruncateStep};
 use super::segment::{self, RecordLocation};
 use super::{LogError, durable, record};
-use crate::disk::{Disk, SyncMode, OpenMode, OpenFile as _};
+use crate::disk::{Disk, OpenFile as _, OpenMode, SyncMode};
 use crate::planted::{Fault, is_planted};
 use crate::raft::Host;
 use openraft::storage::IOFlushed;

@@ -6,7 +6,7 @@ use super::view;
 use crate::api::error::Problem;
 use crate::api::{Node, writes};
 use crate::raft::addresses::Address;
-use crate::raft::{Host, LogId, EncodedRequest};
+use crate::raft::{EncodedRequest, Host, LogId};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::Precondition;
@@ -115,5 +115,11 @@ async fn transfer_leadership<C: Host>(node: &Node<C>, to: u64) -> Result<(), Pro
     if leader == Some(to) {
         return Ok(());
     }
-    Err(Problem::unavailable(WHAT, format!("leadership should have moved to node {to}, but node {} was elected: check the members before retrying", leader.unwrap_or_default())))
+    Err(Problem::unavailable(
+        WHAT,
+        format!(
+            "leadership should have moved to node {to}, but node {} was elected: check the members before retrying",
+            leader.unwrap_or_default()
+        ),
+    ))
 }

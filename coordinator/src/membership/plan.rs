@@ -204,7 +204,11 @@ mod tests {
         let why = step(&two_away, MemberChange::Promote { id: 4 }).unwrap_err();
         assert!(why.contains("2, 3 do not answer"), "{why}");
         let one_away = with(|v| v.members[1].answered_ms_ago = Some(60_000));
-        assert_eq!(step(&one_away, MemberChange::Remove { id: 2 }), Ok(Step::Voters([1, 3].into())), "an unresponsive voter can be removed");
+        assert_eq!(
+            step(&one_away, MemberChange::Remove { id: 2 }),
+            Ok(Step::Voters([1, 3].into())),
+            "an unresponsive voter can be removed"
+        );
         assert!(step(&one_away, MemberChange::Remove { id: 3 }).is_err(), "a voter that the quorum needs cannot be removed");
         let alone = with(|v| v.members.truncate(1));
         assert!(step(&alone, MemberChange::Remove { id: 1 }).unwrap_err().contains("only voter"));

@@ -31,6 +31,9 @@ pub async fn watch_for_removal<C: Host>(node: Arc<Node<C>>) {
     }
     node.raft.runtime_config().elect(false);
     if node.removed.set(()).is_ok() {
-        tracing::error!(node = node.id, "this node was removed from its group and no longer participates; shut it down and do not reuse its id");
+        tracing::error!(
+            node = node.id,
+            "this node was removed from its group and no longer participates; shut it down and do not reuse its id"
+        );
     }
 }

@@ -3,7 +3,7 @@
 //! Small headers use postcard. Commands are copied as bytes, without parsing them. Memberships are
 //! rare and use JSON, which is easier to inspect.
 
-use super::{Entry, LogId, LogCommand, TypeConfig, Vote};
+use super::{Entry, LogCommand, LogId, TypeConfig, Vote};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use openraft::BasicNode;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};

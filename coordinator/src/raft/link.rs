@@ -4,7 +4,7 @@ use super::addresses::AddressBook;
 use super::wire::ALPN;
 use crate::pki;
 use crate::tls::{Identity, TlsError, principal_of};
-use picket_coordinator_transport::connection::{Connection, CallFailure};
+use picket_coordinator_transport::connection::{CallFailure, Connection};
 use picket_coordinator_transport::frame::{self, Frame, FrameReader};
 use picket_core::ids::Principal;
 use rand::{RngExt as _, SeedableRng as _};

@@ -1,7 +1,7 @@
 //! The state machine for openraft: the state in memory, the snapshots on disk.
 
 use super::snapshot_file::SnapshotFile;
-use super::{Effect, Entry, Host, LogId, Membership, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, ParseError};
+use super::{Effect, Entry, Host, LogId, Membership, ParseError, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::disk::{Disk, Files};
 use crate::log::{LogError, durable};
 use crate::planted::{Fault, is_planted, local_number};
@@ -41,8 +41,9 @@ impl AppliedState {
             }
             EntryPayload::Normal(proposed) => {
                 self.bytes += proposed.bytes().len() as u64;
-                let unreadable =
-                    |e: ParseError| io::Error::new(io::ErrorKind::InvalidData, format!("entry {} is not a valid command: {e}", entry.log_id));
+                let unreadable = |e: ParseError| {
+                    io::Error::new(io::ErrorKind::InvalidData, format!("entry {} is not a valid command: {e}", entry.log_id))
+                };
                 let (attributed, at) = proposed.read().map_err(unreadable)?;
                 if let Command::RaiseRules { level } = attributed.request.command {
                     RuleLevel(level).known().map_err(io::Error::other)?;

@@ -1,19 +1,19 @@
 //! Connects openraft to Picket: types, storage and network.
 
 pub mod addresses;
-pub mod codec;
 pub(crate) mod bootstrap;
+pub mod codec;
 mod host;
 pub mod link;
+mod log_command;
 pub mod machine;
 pub mod network;
-mod log_command;
-pub mod validate;
 mod snapshot_file;
+pub mod validate;
 pub mod wire;
 
 pub use host::Host;
-pub use log_command::{LogCommand, ParseError, EncodedRequest};
+pub use log_command::{EncodedRequest, LogCommand, ParseError};
 
 use openraft::impls::leader_id_std;
 use picket_state_machine::Reply;

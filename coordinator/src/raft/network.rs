@@ -15,7 +15,7 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend};
-use picket_coordinator_transport::connection::{Connection, CallFailure, PendingCall};
+use picket_coordinator_transport::connection::{CallFailure, Connection, PendingCall};
 use picket_coordinator_transport::frame::Frame;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -167,7 +167,12 @@ impl Peer {
     }
 
     /// Sends a chunk of a snapshot, then waits until fewer than `CHUNKS_IN_FLIGHT` are unanswered.
-    async fn send_chunk(&self, connection: &Arc<Connection>, in_flight: &mut VecDeque<PendingCall>, bytes: &[u8]) -> Result<(), CallFailure> {
+    async fn send_chunk(
+        &self,
+        connection: &Arc<Connection>,
+        in_flight: &mut VecDeque<PendingCall>,
+        bytes: &[u8],
+    ) -> Result<(), CallFailure> {
         let write = |out: &mut Vec<u8>| -> Result<(), String> {
             out.extend_from_slice(bytes);
             Ok(())

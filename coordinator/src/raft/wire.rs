@@ -1,6 +1,6 @@
 //! The protocol between nodes: kinds of frames, and the payloads that openraft does not define.
 
-use super::{LogId, SnapshotMeta, ParseError, Vote, EncodedRequest};
+use super::{EncodedRequest, LogId, ParseError, SnapshotMeta, Vote};
 use bytes::Bytes;
 use picket_core::ids::Principal;
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,9 @@ use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{bounds, budget, cooldown, guard, history_limits, phase, restore_gate};
 use picket_core::invariants::Invariant;
-use picket_core::limits::{LimitRule, RolloutCost, Violation, check_age, check_budget, check_confidence, check_cooldown, check_target, cost_pods};
+use picket_core::limits::{
+    LimitRule, RolloutCost, Violation, check_age, check_budget, check_confidence, check_cooldown, check_target, cost_pods,
+};
 use picket_core::phase::Phase;
 use picket_core::severity::{Severity, severity};
 

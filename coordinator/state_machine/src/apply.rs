@@ -5,7 +5,10 @@ use crate::planted::{Fault, is_planted};
 use crate::reply::{Reply, Response};
 use crate::state::{State, fault_hooks};
 use crate::token::COUNTER_MAX;
-use crate::{approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade, history_limits, members, phase, policy, propose, queue, report, restore, stop, undo, validation, withdraw};
+use crate::{
+    approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade, history_limits, members, phase, policy, propose,
+    queue, report, restore, stop, undo, validation, withdraw,
+};
 use picket_core::coordination::{Attributed, Command};
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;

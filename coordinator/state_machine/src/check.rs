@@ -89,7 +89,10 @@ fn stopped(state: &State, broken: &mut Vec<(Invariant, String)>) {
             continue;
         }
         let may_continue = entry.is_undo() && state.stop.keep_undos && state.restore.is_none();
-        if permit.stop_epoch != state.stop.epoch || permit.restore_epoch != state.tokens.restore_epoch() || (state.stop.set && !may_continue) {
+        if permit.stop_epoch != state.stop.epoch
+            || permit.restore_epoch != state.tokens.restore_epoch()
+            || (state.stop.set && !may_continue)
+        {
             broken.push((Invariant::I9, format!("{} is still Permitted from before STOP or a restore", entry.id())));
         }
     }

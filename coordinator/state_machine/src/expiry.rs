@@ -1,21 +1,9 @@
 //! Expires entries, leases and other deadlines by the replicated clock.
 
 use crate::state::State;
-use crate::{cooldown, denials, lease, ledger, phase, sample};
+use crate::{cooldown, denials, lease, ledger, phase};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
-use picket_core::time::Timestamp;
-
-impl State {
-    /// Returns the next deadline of an entry, a lease, a waiter or a judgement. The leader proposes
-    /// a tick at that time.
-    #[must_use]
-    pub fn deadline_next(&self) -> Option<Timestamp> {
-        let entries = self.deadlines.first().map(|(at, _)| *at);
-        let waiting = self.waiting.due_next(self.settings.starvation_ms);
-        entries.into_iter().chain(self.leases.due_next()).chain(waiting).chain(sample::due_next(self)).min()
-    }
-}
 
 /// Expires everything whose deadline has passed. Runs before every command.
 pub(crate) fn expire(state: &mut State) {
@@ -30,8 +18,11 @@ pub(crate) fn expire(state: &mut State) {
     let over: std::collections::BTreeSet<EntryId> = over.into_iter().collect();
     for id in over {
         // The end of a child may have changed its parent in the meantime, so check again.
-        let Some(at) =
-            state.entries.get(&id).filter(|e| ledger::expires_at(state, e.view.state, e.view.deadline).is_some_and(|d| d <= now)).map(|e| e.view.state)
+        let Some(at) = state
+            .entries
+            .get(&id)
+            .filter(|e| ledger::expires_at(state, e.view.state, e.view.deadline).is_some_and(|d| d <= now))
+            .map(|e| e.view.state)
         else {
             continue;
         };

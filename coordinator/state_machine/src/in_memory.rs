@@ -1,6 +1,5 @@
 //! The `Coordinator` port in one process: the same state machine, without Raft, disk or network.
 
-use picket_core::time::Clock;
 use crate::apply::apply;
 use crate::level::RuleLevel;
 use crate::permitted::{sign_answer, watch_page};
@@ -10,9 +9,8 @@ use ed25519_dalek::{SigningKey, VerifyingKey};
 use picket_core::coordination::{Answer, Attributed, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::ports::{Coordinator, PortError, PortResult};
-use picket_core::time::Timestamp;
+use picket_core::time::Clock;
 use std::sync::{Arc, Mutex, MutexGuard};
-
 
 /// Maximum number of changes per watch page.
 const PAGE_MAX: usize = 256;

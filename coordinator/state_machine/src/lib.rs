@@ -59,7 +59,7 @@ mod withdraw;
 
 pub use apply::apply;
 pub use check::check;
-pub use in_memory::{InMemoryCoordinator, InMemoryHandle, };
+pub use in_memory::{InMemoryCoordinator, InMemoryHandle};
 pub use level::RuleLevel;
 pub use permitted::{PermittedAction, permit_for, sign_answer, watch_page};
 #[cfg(feature = "planted-faults")]

@@ -73,7 +73,9 @@ fn check_change(members: &Members, change: &MemberChange) -> Result<(), Reply> {
                 no(format!("node {id} is a member at {known}: to move it, change its address in the other nodes' configurations"))
             }
             None if members.ever.contains(id) => no(format!("node {id} was a member before; ids are never used twice: choose another")),
-            None if members.ever.len() >= MEMBER_IDS_MAX => Err(bounds::refuse("members", members.ever.len(), MEMBER_IDS_MAX, "ids were ever members")),
+            None if members.ever.len() >= MEMBER_IDS_MAX => {
+                Err(bounds::refuse("members", members.ever.len(), MEMBER_IDS_MAX, "ids were ever members"))
+            }
             None => Ok(()),
         },
         MemberChange::Promote { id } | MemberChange::Transfer { to: Some(id) } => is_member(id),

@@ -6,9 +6,9 @@
 #[cfg(not(feature = "planted-faults"))]
 pub(crate) use off::is_planted;
 #[cfg(feature = "planted-faults")]
-pub use on::plant;
-#[cfg(feature = "planted-faults")]
 pub(crate) use on::is_planted;
+#[cfg(feature = "planted-faults")]
+pub use on::plant;
 
 use picket_core::ledger::{EntryState, LedgerEvent, next};
 

@@ -32,7 +32,12 @@ pub(crate) fn select(state: &mut State, proposal: &Proposal) {
     }
     if state.phases.sample.0.iter().all(|due| due.incident != *incident) {
         let by = state.now().plus_ms(JUDGEMENT_DAYS.saturating_mul(state.settings.episode_ms));
-        state.phases.sample.0.push_back(PendingJudgement { incident: incident.clone(), agent: proposal.agent, cause: proposal.cause.to_string(), by });
+        state.phases.sample.0.push_back(PendingJudgement {
+            incident: incident.clone(),
+            agent: proposal.agent,
+            cause: proposal.cause.to_string(),
+            by,
+        });
     }
 }
 
@@ -44,11 +49,6 @@ pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
 /// Removes the diagnoses of an agent whose evidence starts again.
 pub(crate) fn clear_agent(state: &mut State, agent: AgentKind) {
     state.phases.sample.0.retain(|due| due.agent != agent);
-}
-
-/// Returns when the next diagnosis counts as wrong.
-pub(crate) fn due_next(state: &State) -> Option<Timestamp> {
-    state.phases.sample.0.front().map(|due| due.by)
 }
 
 /// Returns the diagnoses of an agent, most urgent first.

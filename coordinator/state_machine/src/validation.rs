@@ -174,7 +174,11 @@ fn check_report(report: &Report) -> Result<(), Violation> {
 }
 
 fn receipt(r: &Receipt) -> Result<(), Violation> {
-    if size_of_json(r) > RECEIPT_BYTES_MAX { Err(malformed(format!("the receipt is larger than {RECEIPT_BYTES_MAX} bytes"))) } else { Ok(()) }
+    if size_of_json(r) > RECEIPT_BYTES_MAX {
+        Err(malformed(format!("the receipt is larger than {RECEIPT_BYTES_MAX} bytes")))
+    } else {
+        Ok(())
+    }
 }
 
 fn size_of_json<T: Serialize>(value: &T) -> usize {

@@ -244,12 +244,6 @@ impl WaitQueue {
         std::mem::take(&mut self.index.changed_scopes)
     }
 
-    /// Returns when the next place expires or the next waiter starves.
-    pub(crate) fn due_next(&self, starvation_ms: i64) -> Option<Timestamp> {
-        let lapse = self.index.lapses.first().map(|(at, _)| *at);
-        lapse.into_iter().chain(self.index.since.first().map(|(since, _)| since.plus_ms(starvation_ms))).min()
-    }
-
     /// Removes expired places, and marks waiters as starved, which moves them forward.
     pub(crate) fn expire(&mut self, now: Timestamp, starvation_ms: i64) {
         while let Some((_, order)) = self.index.lapses.first().copied().filter(|(at, _)| *at <= now) {

@@ -1,6 +1,6 @@
 //! Tests of authentication and authorisation.
 
-use crate::group::{DEADLINE, Group, acquire, principals, lease, http_client};
+use crate::group::{DEADLINE, Group, acquire, http_client, lease, principals};
 use crate::guard::config;
 use crate::proxy::Proxy;
 use picket_coordinator::pki;

@@ -1,6 +1,6 @@
 //! Tests that each command is applied once while nodes fail and restart.
 
-use crate::group::{DEADLINE, Group, acquire, eventually, test_timers, lease, release, scope};
+use crate::group::{DEADLINE, Group, acquire, eventually, lease, release, scope, test_timers};
 use futures::FutureExt as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_coordinator::RaftTimers;

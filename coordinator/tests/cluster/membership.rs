@@ -1,6 +1,6 @@
 //! Tests of membership changes under load.
 
-use crate::group::{Group, eventually, test_timers, lease};
+use crate::group::{Group, eventually, lease, test_timers};
 use crate::load::Load;
 use picket_coordinator::membership::{BEHIND_MAX, SILENT_MS_MAX};
 use picket_coordinator::{RaftTimers, serve};

@@ -3,7 +3,7 @@
 use crate::group::{Group, eventually, lease};
 use crate::load::Load;
 use crate::watch::{epoch, propose, ready_to_act};
-use picket_coordinator::backup::{self, Backup, BackupError, RestoreGroupError, NewGroup};
+use picket_coordinator::backup::{self, Backup, BackupError, NewGroup, RestoreGroupError};
 use picket_coordinator::{pki, serve};
 use picket_core::action::Digest;
 use picket_core::claim::ClaimRequest;

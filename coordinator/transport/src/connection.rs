@@ -82,7 +82,11 @@ impl Connection {
     /// # Errors
     /// Nothing was sent: the connection is closed, its queue is full, or the
     /// body cannot be written.
-    pub fn send<E: std::fmt::Display>(self: &Arc<Self>, kind: u8, write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<PendingCall, CallFailure> {
+    pub fn send<E: std::fmt::Display>(
+        self: &Arc<Self>,
+        kind: u8,
+        write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
+    ) -> Result<PendingCall, CallFailure> {
         let (answered, answer) = oneshot::channel();
         let mut outbox = self.outbox();
         if let Some(why) = &outbox.ended {

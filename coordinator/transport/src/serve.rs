@@ -59,7 +59,10 @@ pub async fn run(
                 stream.write_all(&out).await?;
                 stream.flush().await
             };
-            tokio::time::timeout(WRITE_TIMEOUT, writing).await.map_err(|_| "timed out writing answers to the peer".to_owned())?.map_err(|e| e.to_string())?;
+            tokio::time::timeout(WRITE_TIMEOUT, writing)
+                .await
+                .map_err(|_| "timed out writing answers to the peer".to_owned())?
+                .map_err(|e| e.to_string())?;
             out.clear();
             out.shrink_to(1 << 20);
         }

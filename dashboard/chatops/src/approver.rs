@@ -44,7 +44,9 @@ impl<C> PerPerson<C> {
 
     fn of(&self, person: &ApproverName) -> PortResult<&C> {
         let name = person.person();
-        self.0.get(name.as_str()).ok_or_else(|| PortError::refused(format!("the coordinator as human:{name}"), "there is no certificate for this person; issue one and restart"))
+        self.0.get(name.as_str()).ok_or_else(|| {
+            PortError::refused(format!("the coordinator as human:{name}"), "there is no certificate for this person; issue one and restart")
+        })
     }
 }
 

@@ -1,9 +1,9 @@
 //! Posts and reads JSON with a deadline, a size limit for the response, and retries after temporary errors.
 
-use crate::retry::{RetryLimits};
-use picket_core::secret::Secret;
+use crate::retry::RetryLimits;
 use picket_core::ports::{PortError, PortResult};
-use reqwest::{RequestBuilder, StatusCode, Url, header};
+use picket_core::secret::Secret;
+use reqwest::{RequestBuilder, Url, header};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -77,7 +77,6 @@ impl Http {
             .map_err(|e| PortError::Unavailable { what: "the HTTP client".into(), why: e.without_url().to_string() })?;
         Ok(Self { client, backoff })
     }
-
 
     /// Posts a message and retries after temporary errors. `what` names the receiver in errors.
     /// Errors never contain the address, because the address of an incoming webhook is a secret.
@@ -156,7 +155,6 @@ impl Http {
         Ok(Reply { status: response.status, retry_after_ms, body: response.body })
     }
 }
-
 
 /// Validates an address that secrets and messages are sent to: https without user and password.
 /// Plain http is allowed only for loopback addresses (tests, or a local relay).

@@ -33,7 +33,6 @@ use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
-
 /// Returns the wall clock in milliseconds since the Unix epoch, which Slack's timestamps use.
 #[must_use]
 pub fn wall_clock() -> Clock {

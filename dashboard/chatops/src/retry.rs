@@ -32,7 +32,6 @@ impl RetryLimits {
     }
 }
 
-
 #[cfg(test)]
 mod tests {
     use super::*;

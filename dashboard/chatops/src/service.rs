@@ -1,42 +1,41 @@
 //! Creates and runs the configured channels, the follower, and the server for button presses.
 
-use crate::secret::read_secret;
-use picket_core::time::Clock;
 use crate::answers::alertmanager::Alertmanager;
-use crate::answers::answerer::{Answerer, Pace};
 use crate::answers::answer_log::AnswerLog;
+use crate::answers::answerer::{Answerer, Pace};
 use crate::answers::grafana::GrafanaAnnotations;
 use crate::answers::settings::AnswerSettings;
 use crate::answers::silence::{ServiceOf, SilenceProposals, Silences};
 use crate::answers::silence_requests::{SignerOf, SilenceRequests};
 use crate::answers::thread::ThreadReplies;
 use crate::approver::Approver;
-use crate::bridge::entry_cache::EntryCache;
 use crate::bridge::decide::Channel;
+use crate::bridge::entry_cache::EntryCache;
 use crate::bridge::follow::Follower;
-use crate::bridge::queue::{Deliver, QUEUE_MAX, ChannelQueue};
 use crate::bridge::parts::HealthNotifier;
 use crate::bridge::problems::ProblemsView;
+use crate::bridge::queue::{ChannelQueue, Deliver, QUEUE_MAX};
 use crate::bridge::sent_log::Store;
 use crate::bridge::worker::{Pauses, Worker};
 use crate::dashboard_link::Dashboard;
 use crate::http::Http;
 use crate::pagerduty::delivery::PagerDutyDelivery;
 use crate::retry::RetryLimits;
-use picket_core::secret::Secret;
+use crate::secret::read_secret;
 use crate::settings::{ChatOpsSettings, SlackSettings};
-use crate::slack::press_log::PressLog;
 use crate::slack::button::ButtonKey;
 use crate::slack::client::{SlackClient, Transport};
 use crate::slack::delivery::SlackDelivery;
 use crate::slack::interaction::AllowedSource;
 use crate::slack::press::{APPROVE_BACKOFF, APPROVE_DEADLINE, PressHandler, PressLimiter};
+use crate::slack::press_log::PressLog;
 use crate::slack::response_url::ResponseOrigin;
 use crate::slack::routes::{self, RequestLimits};
 use crate::teams::delivery::TeamsDelivery;
 use picket_core::ids::ClusterName;
 use picket_core::parts::PartsView;
 use picket_core::ports::{Bus, Coordinator, PortError, PortResult, WorkReporter};
+use picket_core::time::Clock;
 use picket_files::TokenFile;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -241,8 +240,8 @@ impl<A: Approver> ChatOps<A> {
             let seal = ButtonKey::read_or_create(&folder.join("button.key"), &rand::random())?;
             key = Some(seal.clone());
             let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-            let origin = ResponseOrigin::new(&slack.response_origin)
-                .map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
+            let origin =
+                ResponseOrigin::new(&slack.response_origin).map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
             let handler = PressHandler {
                 signing: read_secret(Path::new(&slack.signing_secret_file))?,
                 key: seal,
@@ -290,7 +289,8 @@ impl<A: Approver> ChatOps<A> {
     /// # Errors
     /// Returns an error if the listener fails or a channel's worker ends.
     pub async fn run<C: Coordinator>(self, coordinator: C, shutdown: impl Future<Output = ()> + Send) -> PortResult<()> {
-        let Self { store, parts_store, entry_cache, queues, mut workers, clock, server, parts, grace_period, problems, reporter, .. } = self;
+        let Self { store, parts_store, entry_cache, queues, mut workers, clock, server, parts, grace_period, problems, reporter, .. } =
+            self;
         let notifier = HealthNotifier { parts, grace_period, problems, store: parts_store, queues: queues.clone() };
         let presses = server.as_ref().map(|server| server.handler.clone());
         let served = async {

@@ -4,8 +4,8 @@ use crate::answers::settings::{AnswerSettings, server_url};
 use crate::dashboard_link::Dashboard;
 use crate::http::parse_secure_url;
 use crate::people::{Directory, PersonName, Role, SlackUser};
-use picket_core::secret::Secret;
 use picket_core::config::Problem;
+use picket_core::secret::Secret;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -136,7 +136,11 @@ impl ChatOpsSettings {
         validator.server("answers.grafana.url", &grafana.url, true);
         let has_token = grafana.url.is_empty() || !grafana.token_file.is_empty();
         validator.require(has_token, "answers.grafana.token_file", "is needed with `url`: annotations are written with a token");
-        validator.require(thread_in.is_empty() || is_id(thread_in, &['C', 'G']), "answers.thread_in", "must be a channel id such as C012AB3CD");
+        validator.require(
+            thread_in.is_empty() || is_id(thread_in, &['C', 'G']),
+            "answers.thread_in",
+            "must be a channel id such as C012AB3CD",
+        );
         let has_bot = thread_in.is_empty() || !self.slack.bot_token_file.is_empty();
         validator.require(has_bot, "slack.bot_token_file", "is needed with `answers.thread_in`: a webhook cannot find the alert's message");
         let mut clusters = BTreeSet::new();

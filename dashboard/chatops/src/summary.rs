@@ -11,7 +11,7 @@ use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Outcome;
-use picket_core::parts::{PartState, PartHealth};
+use picket_core::parts::{PartHealth, PartState};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 
@@ -49,9 +49,13 @@ impl Summary {
     pub fn of(kind: MessageKind, entry: &LedgerEntry, now: Timestamp) -> Self {
         match kind {
             MessageKind::Ask => approval_request(entry, now),
-            MessageKind::AskedAgain => {
-                Self { title: titled("Asked again below", entry), body: String::new(), facts: Vec::new(), until: None, footer: footer(entry) }
-            }
+            MessageKind::AskedAgain => Self {
+                title: titled("Asked again below", entry),
+                body: String::new(),
+                facts: Vec::new(),
+                until: None,
+                footer: footer(entry),
+            },
             MessageKind::Page | MessageKind::Raise => paging(entry),
             MessageKind::Answered | MessageKind::Over | MessageKind::Resolve => answered(entry),
             MessageKind::Gone => Self::gone(&entry.id),
@@ -128,7 +132,12 @@ fn titled(state: &str, entry: &LedgerEntry) -> String {
 fn footer(entry: &LedgerEntry) -> String {
     let name = |text: &str| clean(text, NAME_CHARS_MAX);
     let parent = entry.parent.as_ref().map(|p| format!(", undoes {}", name(p.as_str()))).unwrap_or_default();
-    format!("{}{parent}, proposed by {}, incident {}", name(entry.id.as_str()), entry.proposal.agent, name(entry.proposal.incident.as_str()))
+    format!(
+        "{}{parent}, proposed by {}, incident {}",
+        name(entry.id.as_str()),
+        entry.proposal.agent,
+        name(entry.proposal.incident.as_str())
+    )
 }
 
 fn approval_request(entry: &LedgerEntry, now: Timestamp) -> Summary {
@@ -166,8 +175,11 @@ fn paging(entry: &LedgerEntry) -> Summary {
         _ if entry.paging => words::state(entry.state),
         _ => "In progress",
     };
-    let mut facts =
-        vec![("Severity", entry.severity.to_string()), ("Cause", entry.proposal.cause.as_str().replace('_', " ")), ("Blast", blast_radius(entry))];
+    let mut facts = vec![
+        ("Severity", entry.severity.to_string()),
+        ("Cause", entry.proposal.cause.as_str().replace('_', " ")),
+        ("Blast", blast_radius(entry)),
+    ];
     facts.extend(reported(entry).map(|text| ("Reported", text)));
     facts.extend(graded(entry).map(|text| ("Graded", text)));
     if entry.state == EntryState::Settled && !entry.violations.is_empty() {

@@ -23,7 +23,11 @@ pub fn clean(text: &str, max: usize) -> String {
         chars += 1;
     }
     let line = line.trim_end();
-    if chars <= max { disable_links(line) } else { disable_links(&line.chars().take(max.saturating_sub(1)).chain(['…']).collect::<String>()) }
+    if chars <= max {
+        disable_links(line)
+    } else {
+        disable_links(&line.chars().take(max.saturating_sub(1)).chain(['…']).collect::<String>())
+    }
 }
 
 fn disable_links(line: &str) -> String {

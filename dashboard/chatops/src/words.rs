@@ -71,8 +71,6 @@ pub fn span(ms: i64) -> String {
     }
 }
 
-
-
 /// Formats a time as `10:15:00 UTC`.
 #[must_use]
 pub fn time_of_day(at: Timestamp) -> String {

@@ -1,11 +1,10 @@
 //! Serves the page's files, which are embedded in the binary.
 
-use picket_dashboard_page::{FILES, SOURCES_DIGEST};
 use axum::body::Body;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
-
+use picket_dashboard_page::{FILES, SOURCES_DIGEST};
 
 /// Serves one file; `/` is the page. The browser has to revalidate each file by its digest, so it
 /// uses a new build at once.

@@ -89,12 +89,8 @@ fn to_response(answer: Result<Answer, PortError>) -> CommandResponse {
         Ok(_) => (StatusCode::OK, Json(CommandResult { done: true, message: String::new() })),
         Err(error) => {
             let (status, what_to_do) = match &error {
-                PortError::Unavailable { .. } | PortError::Full { .. } => {
-                    (StatusCode::SERVICE_UNAVAILABLE, "It is safe to try again.")
-                }
-                PortError::Timeout { .. } => {
-                    (StatusCode::GATEWAY_TIMEOUT, "The outcome is unknown. It is safe to try again.")
-                }
+                PortError::Unavailable { .. } | PortError::Full { .. } => (StatusCode::SERVICE_UNAVAILABLE, "It is safe to try again."),
+                PortError::Timeout { .. } => (StatusCode::GATEWAY_TIMEOUT, "The outcome is unknown. It is safe to try again."),
                 PortError::Refused { .. } => (StatusCode::FORBIDDEN, "Pressing again will not help."),
                 PortError::Conflict { .. } => (StatusCode::CONFLICT, "Review the entry again."),
                 PortError::NotFound { .. } => (StatusCode::NOT_FOUND, "Reload the page."),

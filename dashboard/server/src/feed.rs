@@ -93,7 +93,7 @@ impl Feed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::time::Clock;
+    use crate::wire::Clock;
 
     fn at(now_ms: i64) -> Snapshot {
         Snapshot { clock: Clock { now_ms, ..Clock::default() }, ..Snapshot::default() }

@@ -71,7 +71,10 @@ fn refusal(hosts: &Hosts, method: &Method, headers: &HeaderMap) -> Option<(Statu
     let same_origin = text(&ORIGIN).is_none_or(|origin| origin.split_once("://").is_some_and(|(_, of)| of == host));
     let same_site = text(&FETCH_SITE).is_none_or(|site| site == "same-origin");
     if text(&PICKET) != Some("1") || !same_origin || !same_site {
-        return Some((StatusCode::FORBIDDEN, "Commands are accepted only from the dashboard's own page (header `x-picket: 1`, same origin).\n"));
+        return Some((
+            StatusCode::FORBIDDEN,
+            "Commands are accepted only from the dashboard's own page (header `x-picket: 1`, same origin).\n",
+        ));
     }
     None
 }

@@ -4,8 +4,8 @@
 //! It has no write credentials and makes no decisions. [`project`] computes what the page shows;
 //! [`commands`] sends commands on behalf of a person.
 
-pub mod commands;
 mod assets;
+pub mod commands;
 pub mod delta;
 pub mod entry_view;
 pub mod feed;
@@ -20,12 +20,12 @@ pub mod words;
 
 use feed::Feed;
 use guard::Hosts;
-use picket_core::time::Clock;
-use listen::{Poller, };
+use listen::Poller;
 use outage::LastResponse;
 use picket_core::parts::PartsView;
 use picket_core::phase::GateRule;
 use picket_core::ports::{Bus, Coordinator, WorkReporter};
+use picket_core::time::Clock;
 use project::{PolledState, ViewSettings};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -73,9 +73,7 @@ impl Default for DashboardConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum DashboardError {
     /// The address can be reached from other machines, but the page has no sign-in.
-    #[error(
-        "the dashboard has no sign-in, and other machines could reach it on {0}: listen on 127.0.0.1, or list the allowed host names"
-    )]
+    #[error("the dashboard has no sign-in, and other machines could reach it on {0}: listen on 127.0.0.1, or list the allowed host names")]
     Exposed(SocketAddr),
     /// The server cannot bind the address.
     #[error("cannot listen on {listen}: {source}; choose another address or stop the process that uses it")]

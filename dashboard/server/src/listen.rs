@@ -1,6 +1,5 @@
 //! Polls the coordinator and the bus a few times a second and publishes a new snapshot.
 
-use picket_core::time::Clock;
 use crate::feed::Feed;
 use crate::outage::LastResponse;
 use crate::project::{self, PolledState, ViewSettings};
@@ -8,6 +7,7 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::{Freshness, IncidentRecord};
 use picket_core::parts::PartsView;
 use picket_core::ports::{Bus, Coordinator, PortError, PortResult, TopicValue, WorkReporter};
+use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,7 +23,6 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 const UNATTRIBUTED: &str = "unattributed.";
 /// A call that takes longer counts as unanswered.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);
-
 
 /// Polls one coordinator and one bus.
 pub struct Poller<C, B> {
@@ -99,8 +98,7 @@ impl<C: Coordinator, B: Bus> Poller<C, B> {
             Err(error) => fault = fault.or(Some(error)),
         }
         self.reporter.record_step(fault.as_ref().map_or(Ok(()), Err));
-        polled.fault =
-            fault.map(|error| format!("Data may be out of date: {error}. Updates resume automatically.")).unwrap_or_default();
+        polled.fault = fault.map(|error| format!("Data may be out of date: {error}. Updates resume automatically.")).unwrap_or_default();
     }
 }
 
@@ -135,7 +133,8 @@ async fn with_timeout<T>(what: &str, call: impl Future<Output = PortResult<T>>) 
 fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<TopicValue>) {
     for published in records {
         *cursor = published.revision.max(*cursor);
-        let record = (published.value.len() <= RECORD_BYTES_MAX).then(|| serde_json::from_slice::<IncidentRecord>(&published.value).ok()).flatten();
+        let record =
+            (published.value.len() <= RECORD_BYTES_MAX).then(|| serde_json::from_slice::<IncidentRecord>(&published.value).ok()).flatten();
         match record {
             Some(record) => _ = polled.incidents.insert(record.incident.id.to_string(), record),
             None => unreadable(&published.topic),

@@ -5,7 +5,7 @@
 
 use crate::project::PolledState;
 use crate::wire;
-use picket_core::parts::{Part, PartState, PartHealth, span};
+use picket_core::parts::{Part, PartHealth, PartState, span};
 use picket_core::time::Timestamp;
 
 /// Maximum number of parts named in the headline; the strip at the top of the page names all of
@@ -46,8 +46,9 @@ pub fn sentence(polled: &PolledState, now: Timestamp) -> String {
     // Parts that need the coordinator or the bus fail because of them, so they are
     // not reported separately.
     let is_known = !sentences.is_empty();
-    let is_news =
-        |state: &&PartState| state.part != Part::Bus && state.standing.is_unhealthy() && !(is_known && state.standing == PartHealth::Failing);
+    let is_news = |state: &&PartState| {
+        state.part != Part::Bus && state.standing.is_unhealthy() && !(is_known && state.standing == PartHealth::Failing)
+    };
     let trouble: Vec<&PartState> = polled.parts.iter().filter(is_news).collect();
     match trouble.as_slice() {
         [] => {}

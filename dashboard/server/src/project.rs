@@ -1,10 +1,9 @@
 //! Computes the page's snapshot from what the coordinator and the bus answered. Pure functions.
 
 use crate::outage::{self, LastResponse};
-use picket_core::time::Clock;
+use crate::wire::Clock;
 use crate::wire::{
-    Agent, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount, Lease, Safety, Snapshot, Stop, Tone,
-    Unattributed,
+    Agent, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount, Lease, Safety, Snapshot, Stop, Tone, Unattributed,
 };
 use crate::{entry_view, incident_view, words};
 use picket_core::coordination::{BreakerView, CoordinatorStatus, LedgerEntry};
@@ -250,8 +249,10 @@ fn headline(safety: &Safety, incidents: &[Incident], entries: &[Entry], breaker:
     }
     if !violated.is_empty() {
         tone = Tone::Bad;
-        text =
-            format!("{} was violated: the responsible agent is back in Observe. Read the audit log before you resume. {text}", violated.join(", "));
+        text = format!(
+            "{} was violated: the responsible agent is back in Observe. Read the audit log before you resume. {text}",
+            violated.join(", ")
+        );
     }
     Headline { text, tone }
 }

@@ -1,7 +1,7 @@
 //! The routes of the HTTP API.
 
-use crate::commands::{CommandResponse, Buttons};
 use crate::assets;
+use crate::commands::{Buttons, CommandResponse};
 use crate::feed::{Feed, Page};
 use crate::guard::{self, Hosts};
 use crate::wire::{CommandRequest, Snapshot};
@@ -71,7 +71,8 @@ async fn on_entry<H: Coordinator + 'static>(
 
 async fn events<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, headers: HeaderMap) -> Response {
     let Ok(slot) = shared.listeners.clone().try_acquire_owned() else {
-        return (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "5")], "Too many dashboard pages are open. Close one.\n").into_response();
+        return (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "5")], "Too many dashboard pages are open. Close one.\n")
+            .into_response();
     };
     let seen = headers.get("last-event-id").and_then(|id| id.to_str().ok()).and_then(|id| id.parse().ok());
     let stream = follow(shared.feed.clone(), seen, shared.closing.clone(), slot);

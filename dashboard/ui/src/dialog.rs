@@ -60,7 +60,9 @@ impl Verb {
                 "This ends the current STOP, but not one that is set later. Permits may be issued again. Agents stay in Observe until each is promoted or granted its \
                  phase again."
             }
-            Self::Approve => "The agent checks its evidence again. If it is still valid and all limits are met, Picket runs this action once:",
+            Self::Approve => {
+                "The agent checks its evidence again. If it is still valid and all limits are met, Picket runs this action once:"
+            }
             Self::Deny => {
                 "Picket will not run this action, and no agent will propose this kind of action for this service again during the incident. Another fix may be proposed:"
             }

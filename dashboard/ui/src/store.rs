@@ -4,7 +4,7 @@
 
 use crate::dialog::Confirmation;
 use crate::route::Route;
-use picket_core::time::Clock;
+use crate::wire::Clock;
 use crate::wire::{Delta, Entry, Freshness, Headline, Incident, Lease, Safety, Snapshot, Unattributed};
 use leptos::prelude::*;
 use std::collections::HashMap;

@@ -1,6 +1,5 @@
 //! Runs picket's detection and diagnosis on public benchmarks and computes their scores.
 
-mod calendar;
 mod csv;
 mod dataset;
 pub mod grounding;
@@ -12,4 +11,4 @@ pub mod retrieval;
 mod root_cause;
 
 pub use dataset::{Dataset, DatasetError};
-pub use root_cause::{PartScore, CaseResult, RootCauseReport};
+pub use root_cause::{CaseResult, PartScore, RootCauseReport};

@@ -223,7 +223,8 @@ fn judged(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) -> (bool, b
     let mut adjudicator = Adjudicator::new((), None);
     let scored = scored.map(|(at, verdict)| diagnosis(&incident, at, verdict));
     adjudicator.observe(&record(incident.clone(), scored));
-    let adjudication = adjudicator.openings[&incident.id].adjudicate(&incident.id, std::slice::from_ref(truth), GRACE_MS, Timestamp(90_000));
+    let adjudication =
+        adjudicator.openings[&incident.id].adjudicate(&incident.id, std::slice::from_ref(truth), GRACE_MS, Timestamp(90_000));
     (adjudication.diagnosed, adjudication.correct)
 }
 
@@ -267,6 +268,10 @@ fn uses_first_cause_until_incident_reopens() {
     observe(&mut adjudicator, &incident, 15_000, right(&service));
     adjudicator.openings.values_mut().for_each(|o| o.is_judged = true);
     (incident.status, incident.updated_at) = (IncidentStatus::Open, Timestamp(90_000));
-    assert_eq!(observe(&mut adjudicator, &incident, 15_000, right(&service)), (None, 2), "a diagnosis from before the reopening is ignored");
+    assert_eq!(
+        observe(&mut adjudicator, &incident, 15_000, right(&service)),
+        (None, 2),
+        "a diagnosis from before the reopening is ignored"
+    );
     assert_eq!(observe(&mut adjudicator, &incident, 95_000, right(&service)), (Some(95_000), 2));
 }

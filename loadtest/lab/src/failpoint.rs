@@ -7,16 +7,16 @@
 use anyhow::{Context as _, ensure};
 use picket::roles::actuator;
 use picket::wiring::Wiring;
+use picket_cluster_control::actuator::ActuatorPorts;
 use picket_core::audit::{AuditEntry, AuditRecord};
 use picket_core::claim::ClaimedAction;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
 use picket_core::ids::{EntryId, RequestId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{AuditLog, TargetSnapshot, Coordinator, Journal, JournalEntry, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{AuditLog, Coordinator, Journal, JournalEntry, PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
-use picket_cluster_control::actuator::ActuatorPorts;
 use std::path::PathBuf;
 
 /// Environment variable with the folder of these files. If it is set, the demo uses the actuators of this module.

@@ -49,7 +49,7 @@ async fn actions_apply_at_most_once_across_crashes() {
         .await;
     let died = std::fs::read_dir(run.dir().join("logs")).unwrap().filter_map(Result::ok);
     let died: usize = died.map(|log| std::fs::read_to_string(log.path()).unwrap_or_default().matches("failpoint hit").count()).sum();
-    assert_eq!(died, STEPS.len(), "{}", run.said());
+    assert_eq!(died, STEPS.len(), "{}", run.output_text());
 
     let touched = |e: &LedgerEntry| e.history.iter().any(|(_, state)| *state == EntryState::Claimed);
     let entries = run

@@ -1,8 +1,8 @@
 //! Converts services to Kubernetes objects, and reads the relevant fields of these objects.
 
-use picket_core::quantity;
 use crate::store::{ObjectKey, hash_text};
 use crate::topology::{Controller, ServiceSpec};
+use picket_core::quantity;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 

@@ -34,10 +34,7 @@ pub struct SendCounters {
 #[derive(Debug, thiserror::Error)]
 pub enum SenderError {
     #[error("cannot create an HTTP client for the gateway at {endpoint}: {source}")]
-    Client {
-        endpoint: String,
-        source: reqwest::Error,
-    },
+    Client { endpoint: String, source: reqwest::Error },
 }
 
 struct QueuedRequest {

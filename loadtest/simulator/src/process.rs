@@ -1,6 +1,5 @@
 //! Runs a simulated cluster as a process. It follows the run clock, sends telemetry, writes the ground truth file, and serves the Kubernetes API and a control API.
 
-use picket_core::time::Clock;
 use crate::cluster::SimCluster;
 use crate::faults::FaultPlan;
 use crate::kubernetes_api::{self, ApiTokens};
@@ -11,6 +10,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -73,10 +73,7 @@ pub enum ProcessError {
         source: std::io::Error,
     },
     #[error("cannot write the ground truth to {path}: {source}")]
-    Truth {
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    Truth { path: PathBuf, source: std::io::Error },
     #[error(transparent)]
     Sender(#[from] SenderError),
     #[error("the {what} stopped: {source}")]
@@ -115,10 +112,6 @@ impl Simulation {
         let truth = File::create(&config.truth_path).map_err(|source| ProcessError::Truth { path: config.truth_path.clone(), source })?;
         let cluster = SimCluster::new(&config.cluster, config.seed, config.start, config.parameters.clone()).with_faults(&config.plans);
         Ok(Self { cluster: Arc::new(Mutex::new(cluster)), config, api, control, truth })
-    }
-
-    pub fn api_address(&self) -> std::io::Result<SocketAddr> {
-        self.api.local_addr()
     }
 
     pub fn control_address(&self) -> std::io::Result<SocketAddr> {

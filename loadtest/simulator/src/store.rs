@@ -88,20 +88,13 @@ pub enum StoreError {
     #[error(
         "{key} has been modified: resourceVersion is {current}, the request says {requested}; read it again and apply the change to the latest version"
     )]
-    Conflict {
-        key: ObjectKey,
-        current: String,
-        requested: String,
-    },
+    Conflict { key: ObjectKey, current: String, requested: String },
     /// 422
     #[error("the object is invalid: {0}")]
     Invalid(String),
     /// 410
     #[error("resourceVersion {requested} is too old, the oldest change kept is {oldest}; list again")]
-    Gone {
-        requested: u64,
-        oldest: u64,
-    },
+    Gone { requested: u64, oldest: u64 },
 }
 
 #[derive(Debug)]
@@ -187,7 +180,9 @@ impl ObjectStore {
         let key = ObjectKey::of(&object).ok_or_else(|| StoreError::Invalid("apiVersion, kind and metadata.name are needed".into()))?;
         let present = self.objects.get(&key).ok_or_else(|| StoreError::NotFound(key.clone()))?;
         let current = present["metadata"]["resourceVersion"].as_str().unwrap_or_default();
-        if let Some(requested) = object["metadata"]["resourceVersion"].as_str().filter(|requested| !requested.is_empty() && *requested != current) {
+        if let Some(requested) =
+            object["metadata"]["resourceVersion"].as_str().filter(|requested| !requested.is_empty() && *requested != current)
+        {
             return Err(StoreError::Conflict { key, current: current.to_owned(), requested: requested.to_owned() });
         }
         let uid = &present["metadata"]["uid"];

@@ -107,10 +107,7 @@ pub enum Remediation {
         from: u32,
     },
     /// Sets a container's memory limit.
-    SetMemoryLimit {
-        container: String,
-        limit_bytes: u64,
-    },
+    SetMemoryLimit { container: String, limit_bytes: u64 },
     /// Sets a container's requests (and memory limit).
     SetResources {
         container: String,

@@ -127,7 +127,10 @@ mod tests {
         assert_eq!(judged.len(), 12);
         let high: Vec<_> = judged.iter().filter(|j| (0.965..0.98).contains(&j.confidence)).collect();
         assert_eq!((high.len(), high.iter().filter(|j| j.right).count()), (10, 8));
-        assert!(judged.contains(&JudgedConfidence { confidence: 0.05, right: false }) && judged.contains(&JudgedConfidence { confidence: 0.995, right: true }));
+        assert!(
+            judged.contains(&JudgedConfidence { confidence: 0.05, right: false })
+                && judged.contains(&JudgedConfidence { confidence: 0.995, right: true })
+        );
         for _ in 0..100_000 {
             reliability.count(0.97, true);
         }

@@ -64,9 +64,7 @@ pub enum LeasePriority {
 #[serde(tag = "command", rename_all = "snake_case")]
 pub enum Command {
     /// Agent: proposes an action.
-    Propose {
-        proposal: Box<Proposal>,
-    },
+    Propose { proposal: Box<Proposal> },
     /// Leader: a proposal with the result of the user's rules, as written to the log. Clients cannot send it.
     ProposeRuled {
         proposal: Box<Proposal>,
@@ -91,20 +89,13 @@ pub enum Command {
         stop_epoch: u64,
     },
     /// Human: denies an action.
-    Deny {
-        entry: EntryId,
-        why: String,
-    },
+    Deny { entry: EntryId, why: String },
     /// Observer or actuator: takes over its cluster. The answer is [`Answer::Epoch`].
     Register,
     /// Observer: posts a complete reading of the cluster.
-    PostFacts {
-        facts: Box<ClusterFacts>,
-    },
+    PostFacts { facts: Box<ClusterFacts> },
     /// Actuator: claims a permit before executing the action.
-    Claim {
-        claim: ClaimRequest,
-    },
+    Claim { claim: ClaimRequest },
     /// Actuator: reports the result of a claimed action.
     Report {
         /// The claimed entry.
@@ -133,10 +124,7 @@ pub enum Command {
         stop_epoch: u64,
     },
     /// Human: resolves an entry whose result is unknown or whose undo failed.
-    Resolve {
-        entry: EntryId,
-        resolution: Resolution,
-    },
+    Resolve { entry: EntryId, resolution: Resolution },
     /// Human: sets STOP, which blocks all actions immediately.
     Stop {
         /// Lets undos continue, unless a STOP that is already set forbids them.
@@ -256,9 +244,7 @@ pub enum Command {
         why: String,
     },
     /// Human: changes the coordinator's membership. The leader records the change, and carries it out if the answer is Done.
-    ChangeMembers {
-        change: MemberChange,
-    },
+    ChangeMembers { change: MemberChange },
     /// Leader: advances the replicated clock, which drives every expiry.
     Tick,
     /// Leader: activates a rule level once every member supports it.
@@ -304,9 +290,7 @@ pub enum Decision {
         position: u32,
     },
     /// The action may be claimed.
-    Permitted {
-        permit: Box<Permit>,
-    },
+    Permitted { permit: Box<Permit> },
 }
 
 impl Decision {
@@ -327,19 +311,14 @@ impl Decision {
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub enum Answer {
     /// Answer to Propose and Refresh.
-    Decided {
-        entry: EntryId,
-        decision: Decision,
-    },
+    Decided { entry: EntryId, decision: Decision },
     /// Answer to Register.
     Epoch {
         /// The caller's epoch from now on.
         epoch: u64,
     },
     /// Answer to Claim.
-    Claimed {
-        confirmation: ClaimConfirmation,
-    },
+    Claimed { confirmation: ClaimConfirmation },
     /// Answer to AcquireLease, QueueLease and RenewLease.
     Leased {
         /// One token per scope.
@@ -360,9 +339,7 @@ pub enum Answer {
     /// The command succeeded.
     Done,
     /// The command was refused.
-    Refused {
-        violations: Vec<Violation>,
-    },
+    Refused { violations: Vec<Violation> },
 }
 
 /// A change of the ledger.

@@ -18,13 +18,9 @@ pub enum MemberChange {
         address: String,
     },
     /// Makes a learner that has caught up a voter.
-    Promote {
-        id: u64,
-    },
+    Promote { id: u64 },
     /// Removes a node permanently.
-    Remove {
-        id: u64,
-    },
+    Remove { id: u64 },
     /// Replaces a voter with a learner that has caught up. This is one change, so the number of voters never drops.
     Replace {
         /// The voter to remove.

@@ -50,13 +50,9 @@ pub struct Receipt {
 #[serde(tag = "report", rename_all = "snake_case")]
 pub enum Report {
     /// The action took effect.
-    Applied {
-        receipt: Receipt,
-    },
+    Applied { receipt: Receipt },
     /// The action had no effect and never will: the fence was raised on exactly the version that the write required [M1].
-    NoEffect {
-        why: String,
-    },
+    NoEffect { why: String },
     /// Neither effect nor absence could be proven, or only some writes landed.
     CannotTell {
         why: String,
@@ -89,17 +85,11 @@ pub enum Outcome {
         why: String,
     },
     /// Nothing changed.
-    NoEffect {
-        why: String,
-    },
+    NoEffect { why: String },
     /// The service is worse than before the action.
-    Regressed {
-        why: String,
-    },
+    Regressed { why: String },
     /// Too little data.
-    Inconclusive {
-        why: String,
-    },
+    Inconclusive { why: String },
 }
 
 impl Outcome {

@@ -355,7 +355,8 @@ impl HealthTracker {
             let at = now.plus_ms(-i64::try_from(ago_ms).unwrap_or(i64::MAX));
             let known = self.latest.get(&part).map(|known| known.at);
             if Some(at) > known {
-                self.latest.insert(part.clone(), PartReport { succeeded_at: Some(at), ..PartReport::new(part, member.address.clone(), at) });
+                self.latest
+                    .insert(part.clone(), PartReport { succeeded_at: Some(at), ..PartReport::new(part, member.address.clone(), at) });
             }
         }
     }

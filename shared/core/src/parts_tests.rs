@@ -93,7 +93,10 @@ fn single_query_uses_report_timestamps() {
     assert_eq!(standing(&tracker, &Part::Gateway, at(90)), Some(PartHealth::Unheard));
     let mut deaf = HealthTracker::new([sre()].into(), Timestamp(0));
     deaf.record_bus_poll(None, at(90));
-    assert_eq!((standing(&deaf, &Part::Bus, at(90)), standing(&deaf, &sre(), at(90))), (Some(PartHealth::Silent), Some(PartHealth::Unknown)));
+    assert_eq!(
+        (standing(&deaf, &Part::Bus, at(90)), standing(&deaf, &sre(), at(90))),
+        (Some(PartHealth::Silent), Some(PartHealth::Unknown))
+    );
 }
 
 #[test]
@@ -101,7 +104,10 @@ fn bus_outage_does_not_count_as_silence() {
     let mut tracker = tracker();
     tracker.record_bus_poll(Some(&[]), at(5));
     tracker.record_bus_poll(None, at(9));
-    assert_eq!((standing(&tracker, &Part::Bus, at(9)), standing(&tracker, &sre(), at(9))), (Some(PartHealth::Working), Some(PartHealth::Working)));
+    assert_eq!(
+        (standing(&tracker, &Part::Bus, at(9)), standing(&tracker, &sre(), at(9))),
+        (Some(PartHealth::Working), Some(PartHealth::Working))
+    );
     tracker.record_bus_poll(None, at(100));
     let bus = state(&tracker, &Part::Bus, at(100)).unwrap();
     assert_eq!((bus.standing, bus.since()), (PartHealth::Silent, Some(at(5))));

@@ -12,7 +12,6 @@ use crate::facts::ClusterFacts;
 use crate::graph::ServiceGraph;
 use crate::ids::{EntryId, RequestId, ServiceId};
 use crate::incident::{ChangeEvent, Incident};
-use crate::knowledge::{Document, Passage};
 use crate::limits::Violation;
 use crate::opinion::{ModelReply, ModelRequest};
 use crate::outcome::{Receipt, Report};
@@ -45,25 +44,15 @@ pub enum PortError {
     },
     /// The deadline passed. The call may or may not have taken effect.
     #[error("{what} did not answer within its deadline")]
-    Timeout {
-        what: String,
-    },
+    Timeout { what: String },
     /// The request is wrong; trying again will not help.
     #[error("{what} refused: {why}")]
-    Refused {
-        what: String,
-        why: String,
-        reason: RefusalReason,
-    },
+    Refused { what: String, why: String, reason: RefusalReason },
     /// The version that the write required no longer exists.
     #[error("{what} has changed since it was read")]
-    Conflict {
-        what: String,
-    },
+    Conflict { what: String },
     #[error("{what} does not exist")]
-    NotFound {
-        what: String,
-    },
+    NotFound { what: String },
     /// Stored data is corrupt.
     #[error("{what} is damaged: {why}")]
     Damaged {
@@ -308,7 +297,8 @@ pub trait RemediationExecutor: Send + Sync {
     /// Reads the target and checks that the work can be done: access, preconditions, a dry run. Changes nothing.
     fn prepare(&self, work: &Work) -> impl Future<Output = PortResult<TargetSnapshot>> + Send;
     /// Writes the change, conditional on `before` and stamped with the action id and token. MUST NOT read the target again [M3]. After `Conflict` or `Timeout` the result is unknown; call `prove`.
-    fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> impl Future<Output = PortResult<Receipt>> + Send;
+    fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp)
+    -> impl Future<Output = PortResult<Receipt>> + Send;
     /// Proves effect by the stamp or absence by raising the fence on `before` [M1, M2, M4]. Writes nothing but the fence.
     fn prove(
         &self,
@@ -377,13 +367,6 @@ pub trait Coordinator: Send + Sync {
             }
         }
     }
-}
-
-/// A searchable collection of runbooks and post-mortems.
-pub trait KnowledgeBase: Send + Sync {
-    /// Returns the `top_k` nearest passages, best first.
-    fn search(&self, query: &str, top_k: usize) -> impl Future<Output = PortResult<Vec<Passage>>> + Send;
-    fn document(&self, id: &crate::ids::DocumentId) -> impl Future<Output = PortResult<Option<Document>>> + Send;
 }
 
 /// Turns texts into vectors.

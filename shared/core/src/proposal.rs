@@ -45,9 +45,7 @@ pub struct Proposal {
 #[serde(tag = "work", rename_all = "snake_case")]
 pub enum Work {
     /// Carries out an action.
-    Do {
-        action: Action,
-    },
+    Do { action: Action },
     /// Reverts the parent entry's action.
     Undo {
         /// The parent's action.

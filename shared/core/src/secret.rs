@@ -29,7 +29,6 @@ impl Secret {
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
-
 }
 
 impl fmt::Debug for Secret {
@@ -66,5 +65,4 @@ mod tests {
         assert_eq!(serde_json::to_string(&secret).unwrap(), "\"(hidden)\"");
         assert_eq!((format!("{:?}", Secret::default()).as_str(), secret.expose()), ("(none)", "xoxb-very-secret"));
     }
-
 }

@@ -2,10 +2,10 @@
 
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
-use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::sync::Arc;
 
 /// Returns the current time. Tests and simulations supply their own.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
@@ -80,8 +80,16 @@ mod tests {
 
     #[test]
     fn rejects_invalid_timestamps() {
-        for text in ["", "now", "2023-02-30 00:00:00", "2024-13-01 00:00:00", "2024-01-01 25:00:00", "2024-01-01", "2024-01-01T00:00:00+1", "é024-01-01 00:00:00"]
-        {
+        for text in [
+            "",
+            "now",
+            "2023-02-30 00:00:00",
+            "2024-13-01 00:00:00",
+            "2024-01-01 25:00:00",
+            "2024-01-01",
+            "2024-01-01T00:00:00+1",
+            "é024-01-01 00:00:00",
+        ] {
             assert_eq!(Timestamp::parse(text), None, "{text}");
         }
     }

@@ -2,7 +2,7 @@
 //! evaluated after every episode.
 
 use picket_core::episodes::EpisodeGroups;
-use picket_core::phase::{GateRule, ERROR_PROBABILITY};
+use picket_core::phase::{ERROR_PROBABILITY, GateRule};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 

@@ -2,7 +2,7 @@
 
 use crate::alerts::Alerts;
 use crate::changes::ChangeLog;
-use crate::directory::{Directory, UnattributedSignals, UnattributedCounter, Unattributed, is_other_object, sender, subject};
+use crate::directory::{Directory, Unattributed, UnattributedCounter, UnattributedSignals, is_other_object, sender, subject};
 use crate::idleness::Idleness;
 use crate::series::{Series, SeriesView};
 use crate::service::{Arrival, Detection, NoveltyRecords, ServiceState, median};

@@ -1,9 +1,9 @@
 //! Finds calls between services in spans, flows and request metrics.
 
+use crate::Detector;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{NetworkFlow, Signal, Span, SpanKind};
-use crate::Detector;
 use std::collections::{HashMap, VecDeque};
 
 /// Joins the two sides of a call, whichever arrives first.
@@ -88,9 +88,9 @@ impl EdgeFinder {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::DetectionSettings;
     use picket_core::signal::Resource;
     use picket_core::time::Timestamp;
-    use crate::DetectionSettings;
 
     fn span(service: &str, kind: SpanKind, id: &str, parent: &str) -> Signal {
         Signal::Span(Span {

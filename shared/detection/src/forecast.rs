@@ -85,7 +85,8 @@ pub fn significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Opti
         let slope = slope(recent.clone().copied())?;
         let depth = -slope.per_s * span_s;
         let steepest = recent.clone().zip(recent.skip(1)).map(|(a, b)| a.1 - b.1).fold(0.0, f64::max);
-        (slope.high_per_s < 0.0 && depth >= least && depth >= DEPTH_SIGMA * noise && steepest < STEP_SHARE_MAX * depth).then_some(-slope.per_s)
+        (slope.high_per_s < 0.0 && depth >= least && depth >= DEPTH_SIGMA * noise && steepest < STEP_SHARE_MAX * depth)
+            .then_some(-slope.per_s)
     };
     let per_s = LOOKBACKS.into_iter().filter_map(fall).reduce(f64::max)?;
     Some(Trend { per_s, since: since(points, per_s).or(points.back().map(|p| p.0))? })

@@ -1,10 +1,10 @@
 //! Reads telemetry from the bus in order, and tracks how current it is.
 
+use crate::exporters::Exporters;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortResult, Subscription};
 use picket_core::signal::{Signal, clean_token};
 use picket_core::time::Timestamp;
-use crate::exporters::Exporters;
 
 /// The maximum number of batches per pull. It limits the memory of one step.
 const PULL_MAX: usize = 256;

@@ -140,7 +140,14 @@ pub(crate) struct Series {
 }
 
 impl Series {
-    pub fn new(name: String, kind: SeriesKind, up: Symptom, down: Option<Symptom>, peer: Option<&str>, settings: &DetectionSettings) -> Self {
+    pub fn new(
+        name: String,
+        kind: SeriesKind,
+        up: Symptom,
+        down: Option<Symptom>,
+        peer: Option<&str>,
+        settings: &DetectionSettings,
+    ) -> Self {
         Self {
             name,
             peer: peer.map(str::to_owned),

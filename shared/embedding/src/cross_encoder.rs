@@ -123,7 +123,8 @@ impl PairScorer for CrossEncoder {
             ));
         }
         let tokens: Vec<_> = pairs.iter().map(|pair| Tokens { ids: pair.get_ids(), types: pair.get_type_ids() }).collect();
-        let scores = self.bert.map_encoded(&tokens, |_, vectors| self.head(vectors)).map_err(|e| refused(format!("the model failed: {e}")))?;
+        let scores =
+            self.bert.map_encoded(&tokens, |_, vectors| self.head(vectors)).map_err(|e| refused(format!("the model failed: {e}")))?;
         match scores.iter().all(|score| score.is_finite()) {
             true => Ok(scores),
             false => Err(refused("the model returned a non-finite score; its weights are unusable".to_owned())),

@@ -39,7 +39,6 @@ pub fn locate() -> PortResult<PathBuf> {
     Ok(directory)
 }
 
-
 fn missing(path: &Path) -> PortError {
     PortError::NotFound { what: format!("{} (`picket model pull` downloads the embedding model)", path.display()) }
 }

@@ -1,10 +1,9 @@
-use super::{MiniLm, model};
-use picket_core::ports::{Embedder as _, PortError};
+use super::MiniLm;
+use picket_core::ports::Embedder as _;
 use picket_diagnosis::{Retriever, shipped};
-use picket_evaluation::retrieval::{documents, evaluate, strip_alert_name, questions};
+use picket_evaluation::retrieval::{documents, evaluate, questions, strip_alert_name};
 use std::path::PathBuf;
 use std::sync::Arc;
-
 
 #[test]
 fn it_conforms() {

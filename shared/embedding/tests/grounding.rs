@@ -2,7 +2,6 @@
 //! if both are there (`PICKET_DATA` names the runbooks' folder; the default is
 //! `shared/data` beside the workspace).
 
-use picket_core::ports::PortError;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::cache::CacheSettings;
 use picket_embedding::{MiniLm, TokenCounter, model};

@@ -15,10 +15,7 @@ pub enum Update {
         objects: Vec<Value>,
     },
     /// An object was deleted.
-    Removed {
-        kind: Kind,
-        key: Key,
-    },
+    Removed { kind: Kind, key: Key },
     /// A list was read completely. Objects that it does not contain are gone.
     EndOfList {
         kind: Kind,

@@ -2,13 +2,13 @@
 
 use crate::decision::Batch;
 use crate::documents::{PassageKey, SqlBackend};
-use crate::port::{DecisionQuery, IncidentQuery, StoredDecision, Pruned, Retention, Store, StoreStatus};
+use crate::port::{DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus, StoredDecision};
 use crate::postgres::{PostgresSettings, PostgresStore};
 use crate::sql::{Cell, Statement};
-use picket_core::time::Clock;
-use crate::sqlite::{SqliteStore};
+use crate::sqlite::SqliteStore;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::PortResult;
+use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use picket_diagnosis::team::ShortVector;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! The SQL statements for both databases, and the conversion of their parameters and rows.
 
 use crate::decision::{Batch, Decision};
-use crate::port::{DecisionQuery, IncidentQuery, StoredDecision, Retention};
+use crate::port::{DecisionQuery, IncidentQuery, Retention, StoredDecision};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{PortError, PortResult};

@@ -1,13 +1,13 @@
 //! The SQLite implementation of the store. It is the default, for a mesh whose dashboard has a disk.
 
-use picket_core::time::Clock;
 use crate::decision::Batch;
 use crate::documents::SqlBackend;
 use crate::migrations::{self, NEWEST, VERSIONS};
-use crate::port::{DecisionQuery, IncidentQuery, StoredDecision, Pruned, Retention, Store, StoreStatus, TableStatus};
+use crate::port::{DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus, StoredDecision, TableStatus};
 use crate::sql::{self, Cell, Statement};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ToSql, Transaction, TransactionBehavior, params_from_iter};
@@ -24,7 +24,6 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// With WAL, queries do not block writes. `FULL` makes a commit survive a power failure. The vacuum is incremental, because a full `VACUUM`
 /// would temporarily need the same space again.
 const SETTINGS: &str = "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;";
-
 
 /// A connection that is opened at first use, and reopened after an error.
 type Slot = Arc<Mutex<Option<Connection>>>;

@@ -1,14 +1,14 @@
 //! Checks the API server of a cluster. Both credentials must work. The actuator's rights must be
 //! enough for its actions and no more, and writes without a fencing token must be refused.
 
-use super::with_timeout;
 use super::report::Check;
+use super::with_timeout;
 use crate::prometheus::PrometheusConnection;
 use crate::wiring;
-use picket_prometheus::Prometheus;
 use picket_core::config::Cluster;
 use picket_core::ports::ClusterReader as _;
 use picket_kubernetes::Enforcement;
+use picket_prometheus::Prometheus;
 
 /// Runs all checks for one cluster.
 pub async fn check(cluster: &Cluster) -> Vec<Check> {
@@ -35,7 +35,9 @@ async fn metrics(cluster: &Cluster) -> Check {
             format!("its newest sample is {age_s:.0} s old"),
             "check Status > Targets in Prometheus; Picket reads only scraped samples",
         ),
-        Ok(None) => Check::warning(name, "reachable, but no target was scraped in the last few minutes", "check Status > Targets in Prometheus"),
+        Ok(None) => {
+            Check::warning(name, "reachable, but no target was scraped in the last few minutes", "check Status > Targets in Prometheus")
+        }
         Err(why) => Check::failed(name, why, "check prometheus_url and prometheus_token_file"),
     }
 }

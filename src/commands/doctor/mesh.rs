@@ -1,16 +1,16 @@
 //! Checks the components of the mesh itself: configuration, certificates, coordinator, bus and
 //! models.
 
-use super::with_timeout;
 use super::report::Check;
+use super::with_timeout;
 use crate::commands::{db, person};
 use crate::unattributed::{self, Sender};
 use crate::wiring::Wiring;
-use picket_nats::JetStreamBus;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ports::Coordinator as _;
 use picket_embedding::model;
+use picket_nats::JetStreamBus;
 use picket_store::{Answer, Question};
 use std::collections::BTreeMap;
 
@@ -33,7 +33,8 @@ pub fn certificates(wiring: &Wiring) -> Vec<Check> {
     } else if missing.len() == all.len() {
         Check::failed("certificates", format!("none in {at}"), "run `picket pki init DIR` and set mesh.pki_dir to DIR")
     } else {
-        let advice = "ignore this if these roles run on other machines; otherwise copy their certificates, or create them with `picket pki`";
+        let advice =
+            "ignore this if these roles run on other machines; otherwise copy their certificates, or create them with `picket pki`";
         Check::warning("certificates", format!("missing for {}", missing.join(", ")), advice)
     }]
 }
@@ -64,13 +65,17 @@ pub async fn coordinators(wiring: &Wiring) -> Vec<Check> {
 fn state(status: &CoordinatorStatus) -> Vec<Check> {
     let mut checks = Vec::new();
     if status.stop.set {
-        checks.push(Check::warning("STOP", format!("set by {}", status.stop.by), "no actions run until you release it with `picket resume`"));
+        checks.push(Check::warning(
+            "STOP",
+            format!("set by {}", status.stop.by),
+            "no actions run until you release it with `picket resume`",
+        ));
     }
     for (cluster, breaker) in &status.breakers {
         checks.push(Check::warning(
             format!("breaker of {cluster}"),
             format!("open: {}", breaker.why),
-            format!("find out why actions failed, then run: picket cluster reset {cluster}"),
+            format!("find out why actions failed, then run: picket cluster reset {cluster} --why REASON"),
         ));
     }
     let broken: Vec<_> =

@@ -1,14 +1,14 @@
 //! Checks the running roles, based on their own reports.
 
-use super::with_timeout;
 use super::report::Check;
+use super::with_timeout;
 use crate::parts;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
-use picket_nats::JetStreamBus;
-use picket_core::parts::{Part, PartReport, PartState, HealthTracker, PartHealth, span};
+use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport, PartState, span};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
+use picket_nats::JetStreamBus;
 
 /// Returns one check for each role. The coordinator and the bus have their own checks.
 pub async fn check(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Check> {
@@ -39,9 +39,11 @@ fn check_role(state: &PartState, now: Timestamp) -> Check {
                 .map_or_else(|| "no step has succeeded yet".to_owned(), |at| format!("worked {} ago", span(now.since_ms(at))));
             Check::ok(name, format!("{worked} ({}){}", state.instance, error("; ")))
         }
-        PartHealth::Failing => {
-            Check::failed(name, format!("{}; {}", state.words(now), error("")), "fix the cause of the error; the component retries automatically")
-        }
+        PartHealth::Failing => Check::failed(
+            name,
+            format!("{}; {}", state.words(now), error("")),
+            "fix the cause of the error; the component retries automatically",
+        ),
         PartHealth::Silent => {
             let advice = format!("check that `{start}` is running on {}, and read its log", state.instance);
             Check::failed(name, format!("{}{}", state.words(now), error("; ")), advice)

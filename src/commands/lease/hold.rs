@@ -1,7 +1,7 @@
 //! `picket lease acquire | queue | renew | release`: lets other automation use the coordinator's
 //! leases.
 
-use crate::commands::{user_client, request_id};
+use crate::commands::{request_id, user_client};
 use crate::wiring::Wiring;
 use anyhow::bail;
 use picket_core::config::Span;

@@ -195,7 +195,8 @@ impl Group {
     pub fn panics(&self) -> Vec<String> {
         let of = |id: u64| {
             let text = fs::read_to_string(self.log_path(id)).unwrap_or_default();
-            let panics: Vec<_> = text.lines().filter(|line| line.contains("panicked at")).map(|line| format!("node {id}: {line}")).collect();
+            let panics: Vec<_> =
+                text.lines().filter(|line| line.contains("panicked at")).map(|line| format!("node {id}: {line}")).collect();
             panics
         };
         self.ids().into_iter().flat_map(of).collect()

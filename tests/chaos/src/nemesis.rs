@@ -2,7 +2,7 @@
 
 use crate::clock;
 use crate::group::Group;
-use crate::schedule::{Fault, Target, ScheduledFault};
+use crate::schedule::{Fault, ScheduledFault, Target};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ports::Coordinator as _;
 use std::collections::BTreeMap;
@@ -86,7 +86,12 @@ async fn sleep_until(at_us: u64) {
 ///
 /// # Errors
 /// Returns an error if a process or the network cannot be controlled.
-pub async fn inject_faults(group: &mut Group, schedule: &[ScheduledFault], status_client: &CoordinatorClient, until_us: u64) -> io::Result<FaultSummary> {
+pub async fn inject_faults(
+    group: &mut Group,
+    schedule: &[ScheduledFault],
+    status_client: &CoordinatorClient,
+    until_us: u64,
+) -> io::Result<FaultSummary> {
     let began_us = clock::now_us();
     let mut pending: BTreeMap<(u64, u64), Recovery> = BTreeMap::new();
     let mut done = FaultSummary::default();

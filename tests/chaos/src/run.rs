@@ -7,7 +7,7 @@ use crate::nemesis;
 use crate::register::Register;
 use crate::schedule;
 use crate::verdict::{self, Verdict};
-use crate::writer::{WriterRecord, SharedState, Writer, scope};
+use crate::writer::{SharedState, Writer, WriterRecord, scope};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::Principal;
@@ -73,7 +73,8 @@ pub async fn run(seed: u64, seconds: u64, namespaces: Option<Namespaces>) -> io:
 async fn run_schedule(group: &mut Group, seed: u64, seconds: u64, schedule: &[schedule::ScheduledFault]) -> io::Result<Verdict> {
     let ids = group.ids();
     wait_until_serving(group).await?;
-    let shared = Arc::new(SharedState { registers: (0..REGISTERS).map(|_| Register::default()).collect(), closing: AtomicBool::new(false) });
+    let shared =
+        Arc::new(SharedState { registers: (0..REGISTERS).map(|_| Register::default()).collect(), closing: AtomicBool::new(false) });
     let until_us = clock::now_us() + seconds * 1_000_000;
     let mut writers = Vec::new();
     for number in 0..WRITERS {
@@ -169,7 +170,9 @@ async fn resend_all(client: CoordinatorClient, acknowledged: Vec<crate::writer::
         asked += 1;
         match client.submit(known.request_id.as_str().into(), known.command.clone()).await {
             Ok(answer) if answer == known.answer => {}
-            again => lost.push(format!("{} was lost: the first answer was {:?}, but a retry got {again:?}", known.request_id, known.answer)),
+            again => {
+                lost.push(format!("{} was lost: the first answer was {:?}, but a retry got {again:?}", known.request_id, known.answer))
+            }
         }
     }
     (asked, lost)

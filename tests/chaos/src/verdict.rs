@@ -65,9 +65,9 @@ pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
                     "scope {scope}: not linearizable; after {placed} calls, with {lock:?}, none of these can be next: {stuck:?}"
                 ));
             }
-            SearchResult::GaveUp => verdict
-                .findings
-                .push(format!("scope {scope}: the linearizability search gave up after {} steps", linearize::STEPS_MAX)),
+            SearchResult::GaveUp => {
+                verdict.findings.push(format!("scope {scope}: the linearizability search gave up after {} steps", linearize::STEPS_MAX))
+            }
         }
     }
     for (scope, contents) in registers.iter().enumerate() {
@@ -81,7 +81,8 @@ pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
 /// Returns the granted leases, sorted by token.
 fn granted(operations: &[Operation]) -> Vec<(u64, &Operation)> {
     let takes = operations.iter().filter(|o| o.asked == LockRequest::Take);
-    let mut granted: Vec<_> = takes.filter_map(|o| if let LockResponse::Leased(token) = o.response { Some((token, o)) } else { None }).collect();
+    let mut granted: Vec<_> =
+        takes.filter_map(|o| if let LockResponse::Leased(token) = o.response { Some((token, o)) } else { None }).collect();
     granted.sort_by_key(|(token, _)| *token);
     granted
 }

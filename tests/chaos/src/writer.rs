@@ -200,8 +200,14 @@ impl Writer {
         // The lease was granted after this time. An earlier, unanswered call may have
         // been the one that took it.
         let mut since_us = began_us;
-        let mut call =
-            Operation { client: self.number, asked: LockRequest::Take, response: LockResponse::Unknown, began_us, ended_us: u64::MAX, holds_until_us: 0 };
+        let mut call = Operation {
+            client: self.number,
+            asked: LockRequest::Take,
+            response: LockResponse::Unknown,
+            began_us,
+            ended_us: u64::MAX,
+            holds_until_us: 0,
+        };
         let mut before_us = began_us;
         for _ in 0..QUEUE_POLLS_MAX {
             let asked_us = clock::now_us();
@@ -313,14 +319,22 @@ impl Writer {
     }
 
     /// Renews or releases a lease, always with all of its scopes. Returns true on success.
-    async fn renew_or_release(&mut self, lease: &ActiveLease, asked: fn(u64) -> LockRequest, command: Command, holds_until_us: u64) -> bool {
+    async fn renew_or_release(
+        &mut self,
+        lease: &ActiveLease,
+        asked: fn(u64) -> LockRequest,
+        command: Command,
+        holds_until_us: u64,
+    ) -> bool {
         let (began_us, request_id) = (clock::now_us(), self.next_id());
         let answer = self.client.submit(request_id.as_str().into(), command.clone()).await.ok();
         let ended_us = if answer.is_some() { clock::now_us() } else { u64::MAX };
         for (number, token) in &lease.tokens {
             let response = match &answer {
                 None => LockResponse::Unknown,
-                Some(Answer::Leased { tokens, .. }) => tokens.get(&scope(*number)).map_or(LockResponse::Refused, |token| LockResponse::Leased(token.0)),
+                Some(Answer::Leased { tokens, .. }) => {
+                    tokens.get(&scope(*number)).map_or(LockResponse::Refused, |token| LockResponse::Leased(token.0))
+                }
                 Some(Answer::Done) => LockResponse::Done,
                 Some(_) => LockResponse::Refused,
             };

@@ -71,7 +71,10 @@ fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
             mutator.bytes(&request, &other)
         }
         3..5 => {
-            let request = SampleRequest { request: serde_json::from_slice(&mutator.json(&sample.request, &sample.request)).unwrap_or_default(), ..sample };
+            let request = SampleRequest {
+                request: serde_json::from_slice(&mutator.json(&sample.request, &sample.request)).unwrap_or_default(),
+                ..sample
+            };
             http1(&request, path)
         }
         5..8 => {

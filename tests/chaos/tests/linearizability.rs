@@ -43,18 +43,32 @@ fn accepts_linearizable_histories() {
         ("one after the other", vec![take(1, 0, 10), release(1, 20, 30), take(2, 40, 50), read_holder(Some(2), 60, 70)]),
         ("refused while another has it", vec![take(1, 0, 10), refused(5, 8), read_holder(Some(1), 20, 30), refused(40, 50)]),
         ("concurrent calls", vec![take(1, 0, 100), release(1, 110, 200), take(2, 0, 300), read_holder(None, 105, 290)]),
-        ("the lease expired", vec![take(1, 0, 10), take(2, 990, 1_001), call(LockRequest::Renew(1), LockResponse::Refused, 1_002, 1_003, 0)]),
+        (
+            "the lease expired",
+            vec![take(1, 0, 10), take(2, 990, 1_001), call(LockRequest::Renew(1), LockResponse::Refused, 1_002, 1_003, 0)],
+        ),
         (
             "a renewal held it longer",
-            vec![take(1, 0, 10), call(LockRequest::Renew(1), LockResponse::Leased(1), 900, 910, 1_900), refused(1_500, 1_510), take(2, 1_890, 1_901)],
+            vec![
+                take(1, 0, 10),
+                call(LockRequest::Renew(1), LockResponse::Leased(1), 900, 910, 1_900),
+                refused(1_500, 1_510),
+                take(2, 1_890, 1_901),
+            ],
         ),
         ("a take without an answer explains the refusal", vec![unknown(LockRequest::Take, 0, 1_000), refused(50, 60), take(7, 990, 1_010)]),
-        ("an unanswered take explains a read", vec![unknown(LockRequest::Take, 0, 1_000), read_holder(Some(3), 50, 60), read_holder(None, 1_000, 1_010)]),
+        (
+            "an unanswered take explains a read",
+            vec![unknown(LockRequest::Take, 0, 1_000), read_holder(Some(3), 50, 60), read_holder(None, 1_000, 1_010)],
+        ),
         (
             "a release without an answer came late",
             vec![take(1, 0, 10), unknown(LockRequest::Release(1), 20, 0), read_holder(Some(1), 100, 110), take(2, 200, 210)],
         ),
-        ("an unanswered release never arrived", vec![take(1, 0, 10), unknown(LockRequest::Release(1), 20, 0), read_holder(Some(1), 100, 110), read_holder(Some(1), 900, 910)]),
+        (
+            "an unanswered release never arrived",
+            vec![take(1, 0, 10), unknown(LockRequest::Release(1), 20, 0), read_holder(Some(1), 100, 110), read_holder(Some(1), 900, 910)],
+        ),
     ] {
         assert!(is_linearizable(&history), "{why}: {:?}", search(history.clone()));
     }
@@ -67,7 +81,10 @@ fn rejects_invalid_histories() {
         ("a duplicate token", vec![take(1, 0, 10), release(1, 20, 30), take(1, 40, 50)]),
         ("a decreasing token", vec![take(2, 0, 10), release(2, 20, 30), take(1, 40, 50)]),
         ("a lease was cut short", vec![take(1, 0, 10), read_holder(None, 500, 510)]),
-        ("a renewal was forgotten", vec![take(1, 0, 10), call(LockRequest::Renew(1), LockResponse::Leased(1), 900, 910, 1_900), take(2, 1_500, 1_510)]),
+        (
+            "a renewal was forgotten",
+            vec![take(1, 0, 10), call(LockRequest::Renew(1), LockResponse::Leased(1), 900, 910, 1_900), take(2, 1_500, 1_510)],
+        ),
         ("a release was forgotten", vec![take(1, 0, 10), release(1, 20, 30), read_holder(Some(1), 40, 50)]),
         ("an acknowledged grant was lost", vec![take(1, 0, 10), call(LockRequest::Release(1), LockResponse::Refused, 20, 30, 0)]),
         ("a lease that was over was released", vec![take(1, 0, 10), take(2, 1_000, 1_010), release(1, 1_020, 1_030)]),
@@ -75,7 +92,10 @@ fn rejects_invalid_histories() {
         ("a stale read of the initial state", vec![take(1, 0, 10), read_holder(None, 20, 30)]),
         ("refused although never leased", vec![call(LockRequest::Take, LockResponse::Refused, 0, 10, 0)]),
         ("refused although released", vec![take(1, 0, 10), release(1, 20, 30), call(LockRequest::Take, LockResponse::Refused, 40, 50, 0)]),
-        ("an unanswered call took effect before it began", vec![read_holder(Some(3), 0, 10), call(LockRequest::Take, LockResponse::Unknown, 20, 0, 1_000)]),
+        (
+            "an unanswered call took effect before it began",
+            vec![read_holder(Some(3), 0, 10), call(LockRequest::Take, LockResponse::Unknown, 20, 0, 1_000)],
+        ),
         (
             "renewed after another had it",
             vec![take(1, 0, 10), release(1, 20, 30), take(2, 40, 50), call(LockRequest::Renew(1), LockResponse::Leased(1), 60, 70, 1_000)],

@@ -93,7 +93,9 @@ pub const fn next(from: EntryState, event: Event) -> Option<EntryState> {
         Event::PartlyLanded if matches!(from, EntryState::Claimed) => EntryState::Undoing,
         Event::Graded if matches!(from, EntryState::Observing) => EntryState::Settled,
         Event::Inconclusive if matches!(from, EntryState::Observing) => EntryState::Inconclusive,
-        Event::BeginUndo if matches!(from, EntryState::Observing | EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed) => {
+        Event::BeginUndo
+            if matches!(from, EntryState::Observing | EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed) =>
+        {
             EntryState::Undoing
         }
         Event::ChildApplied if matches!(from, EntryState::Undoing) => EntryState::RolledBack,

@@ -3,7 +3,7 @@
 use crate::actuator::{claiming, proving, writing};
 use crate::coordinator::entries::step;
 use crate::coordinator::{admission, authority, claim, grade, report, restore, stop, undo, withdraw};
-use crate::ledger::{Event, EntryState};
+use crate::ledger::{EntryState, Event};
 use crate::message::{Grade, Message};
 use crate::rules::Rule;
 use crate::setup::{ACTS, ACTUATORS, OBSERVERS, Phase, SCOPES, SLOTS, Setup, is_undo};

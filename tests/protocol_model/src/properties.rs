@@ -43,7 +43,9 @@ fn lacks_follow_up(s: &State, entry: &Entry) -> bool {
             !entry.resolved && !entry.pages && (!entry.graded || (entry.regressed && child().is_none_or(ended_without_effect)))
         }
         EntryState::Undoing => child().is_none_or(|c| !c.state.is_before_claim() && c.state != EntryState::Claimed),
-        EntryState::RolledBack => child().is_none_or(|c| s.truth.landed[c.id.restore_epoch as usize][c.id.slot as usize] == 0 && !c.by_content),
+        EntryState::RolledBack => {
+            child().is_none_or(|c| s.truth.landed[c.id.restore_epoch as usize][c.id.slot as usize] == 0 && !c.by_content)
+        }
         EntryState::UndoFailed | EntryState::Inconclusive => false,
         _ => harm,
     }

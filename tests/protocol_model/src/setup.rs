@@ -54,8 +54,18 @@ pub struct Act {
 
 impl Act {
     /// One write to target 0 under scope 0, without cost.
-    pub const PLAIN: Self =
-        Self { agent: 0, scopes: 1, writes: &[0], cost: 0, severe: false, priority: 2, group: 0, reversible: true, saving: false, restore_epochs: 3 };
+    pub const PLAIN: Self = Self {
+        agent: 0,
+        scopes: 1,
+        writes: &[0],
+        cost: 0,
+        severe: false,
+        priority: 2,
+        group: 0,
+        reversible: true,
+        saving: false,
+        restore_epochs: 3,
+    };
 }
 
 /// How often each event may happen. With 0 or `false`, it does not happen in this configuration.

@@ -73,7 +73,9 @@ impl Witness {
     pub fn property(self) -> Property<Setup> {
         match self {
             Self::Applied => Property::sometimes("an action is applied", |_, s: &State| any_in_state(s, EntryState::Observing)),
-            Self::ProvenAbsent => Property::sometimes("absence is proven", |_, s: &State| any_in_state(s, EntryState::Failed) && !any_resolved(s)),
+            Self::ProvenAbsent => {
+                Property::sometimes("absence is proven", |_, s: &State| any_in_state(s, EntryState::Failed) && !any_resolved(s))
+            }
             Self::Indeterminate => Property::sometimes("an outcome is unknown", |_, s: &State| any_in_state(s, EntryState::Indeterminate)),
             Self::TwoClaims => Property::sometimes("two actions are claimed", |_, s: &State| claims(s, 0) >= 2),
             Self::SideBySide => Property::sometimes("two claims are open at once", |_, s: &State| {
@@ -85,8 +87,9 @@ impl Witness {
             Self::RolledBack => Property::sometimes("a regression is undone", |_, s: &State| any_in_state(s, EntryState::RolledBack)),
             Self::UndoFailed => Property::sometimes("an undo fails and pages", |_, s: &State| any_in_state(s, EntryState::UndoFailed)),
             Self::PartUndone => Property::sometimes("a partially applied action is undone", |setup: &Setup, s: &State| {
-                entries(s)
-                    .any(|e| e.state == EntryState::RolledBack && usize::from(e.landed.count_ones() as u8) < setup.act(e.id.slot).writes.len())
+                entries(s).any(|e| {
+                    e.state == EntryState::RolledBack && usize::from(e.landed.count_ones() as u8) < setup.act(e.id.slot).writes.len()
+                })
             }),
             Self::ApprovedClaim => Property::sometimes("an approved action is claimed", |_, s: &State| {
                 entries(s).any(|e| e.claim.is_some() && e.approval.is_some())
@@ -98,11 +101,13 @@ impl Witness {
                 let gone = entries(s).find(|e| e.state == EntryState::Cancelled && e.token != 0);
                 gone.is_some_and(|g| entries(s).any(|e| e.claim.is_some() && setup.act(e.id.slot).priority < setup.act(g.id.slot).priority))
             }),
-            Self::BothScopes => Property::sometimes("an action with two scopes follows one with a single scope", |setup: &Setup, s: &State| {
-                let wide = |slot: u8| setup.act(slot).scopes.count_ones() > 1;
-                let first = entries(s).filter(|e| e.claim.is_some() && !wide(e.id.slot)).map(|e| e.token).min();
-                entries(s).any(|e| e.claim.is_some() && wide(e.id.slot) && first.is_some_and(|f| f < e.token))
-            }),
+            Self::BothScopes => {
+                Property::sometimes("an action with two scopes follows one with a single scope", |setup: &Setup, s: &State| {
+                    let wide = |slot: u8| setup.act(slot).scopes.count_ones() > 1;
+                    let first = entries(s).filter(|e| e.claim.is_some() && !wide(e.id.slot)).map(|e| e.token).min();
+                    entries(s).any(|e| e.claim.is_some() && wide(e.id.slot) && first.is_some_and(|f| f < e.token))
+                })
+            }
             Self::ClaimAfterCooldown => Property::sometimes("an action follows one of its kind", |setup: &Setup, s: &State| {
                 entries(s).filter(|e| e.claim.is_some() && !is_undo(e.id.slot)).any(|e| {
                     entries(s).any(|o| {
@@ -124,7 +129,8 @@ impl Witness {
             }),
             Self::ClaimAfterRestore => Property::sometimes("an action is claimed after a restore", |_, s: &State| claims(s, 1) > 0),
             Self::FoundInJournal => Property::sometimes("a lost claim is found in a journal", |_, s: &State| {
-                s.coordinator.restore_epoch == 1 && entries(s).any(|e| e.state == EntryState::Indeterminate && e.claim.is_some_and(|c| c.epoch == 0))
+                s.coordinator.restore_epoch == 1
+                    && entries(s).any(|e| e.state == EntryState::Indeterminate && e.claim.is_some_and(|c| c.epoch == 0))
             }),
             Self::AfterOther => Property::sometimes("an action follows other automation", |_, s: &State| {
                 s.counts.other_leases > 0 && entries(s).any(|e| e.landed != 0) && s.sinks[0].generation > 1

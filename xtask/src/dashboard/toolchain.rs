@@ -188,7 +188,7 @@ fn debian_cargo(root: &Path) -> Command {
         .env("LD_LIBRARY_PATH", libraries)
         .env("RUSTC", usr.join("bin/rustc"))
         .env("RUSTC_BOOTSTRAP", "1")
-.env("CARGO_ENCODED_RUSTFLAGS", remap_local_paths(Some(root)))
+        .env("CARGO_ENCODED_RUSTFLAGS", remap_local_paths(Some(root)))
         .env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", usr.join("bin/wasm-ld-22"));
     cargo
 }

@@ -8,7 +8,7 @@ use crate::bench::{build, machine};
 use crate::{document, model};
 use anyhow::{Context as _, bail};
 use clap::Args;
-use sections::{Section, EvalInputs, sections};
+use sections::{EvalInputs, Section, sections};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;

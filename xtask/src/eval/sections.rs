@@ -53,7 +53,16 @@ fn run(label: &str, arguments: &[&str]) -> Run {
 
 /// Returns all sections in the order of the document.
 pub fn sections(inputs: &EvalInputs<'_>) -> Vec<Section> {
-    vec![nab(inputs), petshop(inputs), nezha(inputs), itbench(inputs), retrieval(inputs), scenarios(inputs), emitters(inputs), quiet(inputs)]
+    vec![
+        nab(inputs),
+        petshop(inputs),
+        nezha(inputs),
+        itbench(inputs),
+        retrieval(inputs),
+        scenarios(inputs),
+        emitters(inputs),
+        quiet(inputs),
+    ]
 }
 
 /// Returns the path of a data set. Without a data folder, the path does not exist,

@@ -1,6 +1,6 @@
 //! Formats a section's table.
 
-use super::sections::{Column, Section, CellFormat};
+use super::sections::{CellFormat, Column, Section};
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::time::Duration;

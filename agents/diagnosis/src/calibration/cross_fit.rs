@@ -14,7 +14,9 @@ pub fn cross_fit(judged: &[JudgedConfidence], folds: usize) -> Vec<JudgedConfide
         Calibrator::fit(&others)
     };
     let calibrators: Vec<_> = if folds < 2 { vec![Calibrator::default()] } else { (0..folds).map(fit).collect() };
-    let calibrated =
-        |(i, j): (usize, &JudgedConfidence)| JudgedConfidence { confidence: calibrators[i % calibrators.len()].apply(j.confidence), right: j.right };
+    let calibrated = |(i, j): (usize, &JudgedConfidence)| JudgedConfidence {
+        confidence: calibrators[i % calibrators.len()].apply(j.confidence),
+        right: j.right,
+    };
     judged.iter().enumerate().map(calibrated).collect()
 }

@@ -14,7 +14,7 @@ mod isotonic;
 mod platt;
 mod shift;
 
-pub use calibrator::{Calibrator, ISOTONIC_MIN, Method, PLATT_MIN, RARER_MIN, InvalidSnapshot};
+pub use calibrator::{Calibrator, ISOTONIC_MIN, InvalidSnapshot, Method, PLATT_MIN, RARER_MIN};
 pub use cross_fit::cross_fit;
 pub use picket_core::calibration::{JudgedConfidence, brier_score, expected_calibration_error};
 

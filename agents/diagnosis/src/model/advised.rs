@@ -10,7 +10,7 @@ use super::prompt::request;
 use super::question::Question;
 use super::spend::{Caps, SpendTracker};
 use crate::compress::Compressor;
-use crate::engine::{EvidenceEngine, Analysis, query};
+use crate::engine::{Analysis, EvidenceEngine, query};
 use crate::reason::ScoredCause;
 use crate::remedy::remedy_of;
 use picket_core::action::Digest;

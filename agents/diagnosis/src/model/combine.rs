@@ -43,8 +43,11 @@ pub(super) fn combine(mut diagnosis: Diagnosis, opinions: Vec<Opinion>, needed: 
             // The candidate stays first in the ranking, but the sentence no longer
             // mentions the proposed action.
             let text = diagnosis.sentence.split("; I propose to").next().unwrap_or_default().trim_end_matches('.').to_owned();
-            let why =
-                if diagnosis.confidence < needed { "the models' opinions lower the confidence too much" } else { "I am waiting for the models" };
+            let why = if diagnosis.confidence < needed {
+                "the models' opinions lower the confidence too much"
+            } else {
+                "I am waiting for the models"
+            };
             diagnosis.sentence = format!("{text}; I change nothing: {why}.");
         }
     }

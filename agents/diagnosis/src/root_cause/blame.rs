@@ -2,7 +2,7 @@
 //! passed on along the calls.
 
 use super::call_graph::CallGraph;
-use super::evidence::{Evidence, Deviation};
+use super::evidence::{Deviation, Evidence};
 use super::series::MetricKind;
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! The deviations of the nodes during an incident.
 
-use super::series::{MetricKind, Series};
 use super::normal_range::WindowDeviation;
+use super::series::{MetricKind, Series};
 use std::collections::BTreeMap;
 
 /// A deviation in the harmful direction.

@@ -21,14 +21,14 @@
 pub mod blame;
 pub mod call_graph;
 pub mod evidence;
+mod normal_range;
 pub mod normality;
 pub mod ranking;
 mod reasons;
 pub mod series;
-mod normal_range;
 
 pub use call_graph::CallGraph;
-pub use evidence::{Evidence, NodeEvidence, Deviation};
+pub use evidence::{Deviation, Evidence, NodeEvidence};
 pub use normality::Normality;
 pub use ranking::{Alert, Ranking, Suspect, rank};
 pub use series::{MetricKind, Period, Series, WindowShape};

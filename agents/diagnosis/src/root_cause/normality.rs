@@ -1,8 +1,8 @@
 //! Learns what is normal for every series.
 
 use super::evidence::{Evidence, NodeEvidence};
-use super::series::{MetricKind, Period, Series, WindowShape};
 use super::normal_range::NormalRange;
+use super::series::{MetricKind, Period, Series, WindowShape};
 use std::collections::BTreeMap;
 
 type Key = (String, String, String);

@@ -80,7 +80,10 @@ fn a_slow_callee_explains_its_callers() {
     let order: Vec<_> = ranking.suspects.iter().map(|s| s.node.as_str()).collect();
     assert_eq!(order[0], "store", "{ranking:?}");
     let sentences = ranking.cause().unwrap().reasons.join("; ");
-    assert!(sentences.contains("latency rose") && sentences.contains("first at step +0") && sentences.contains("callers also deviate: cart"), "{sentences}");
+    assert!(
+        sentences.contains("latency rose") && sentences.contains("first at step +0") && sentences.contains("callers also deviate: cart"),
+        "{sentences}"
+    );
 }
 
 #[test]

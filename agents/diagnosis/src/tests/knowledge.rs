@@ -3,7 +3,7 @@ use crate::embed_hash::HashEmbedder;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::knowledge::Document;
-use picket_core::ports::{Embedder, Embedding, KnowledgeBase, PortError, PortResult};
+use picket_core::ports::{Embedder, Embedding, PortError, PortResult};
 use std::collections::BTreeSet;
 
 /// Queries that an operator might type for each cause.
@@ -37,10 +37,10 @@ fn every_shipped_document_is_read_and_cut_by_its_headings() {
             let cause = document.cause.unwrap_or_else(|| panic!("{} has a remedy without a cause", document.id));
             assert!(cause.remedies().contains(kind), "{}: {kind} is no remedy for {cause}", document.id);
         }
-        assert_eq!(ready(KnowledgeBase::document(&**RETRIEVER, &document.id)).unwrap().as_ref(), Some(document));
+        assert_eq!(RETRIEVER.get(&document.id), Some(document));
     }
     assert!(documents.iter().filter(|d| d.cause.is_none() && d.text.contains("page a human")).count() >= 4);
-    assert_eq!(ready(KnowledgeBase::document(&**RETRIEVER, &"nothing".into())).unwrap(), None);
+    assert_eq!(RETRIEVER.get(&"nothing".into()), None);
 }
 
 #[test]
@@ -88,8 +88,6 @@ fn the_right_runbook_is_found_for_every_cause() {
             assert!(documents.len() >= 3, "{query}: one document does not hide the others: {documents:?}");
         }
     }
-    let through_the_port = ready(KnowledgeBase::search(&**RETRIEVER, "TLS certificate ends soon", 2)).unwrap();
-    assert_eq!(through_the_port, RETRIEVER.search("TLS certificate ends soon", 2).unwrap());
 }
 
 #[test]

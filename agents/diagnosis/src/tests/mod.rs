@@ -17,7 +17,7 @@ use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
-use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, Readings, PeakRatios};
+use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, PeakRatios, Readings};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;

@@ -24,7 +24,10 @@ pub(super) struct MockModel {
 }
 
 impl MockModel {
-    pub(super) fn new(name: &'static str, respond: impl Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync + 'static) -> Arc<Self> {
+    pub(super) fn new(
+        name: &'static str,
+        respond: impl Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync + 'static,
+    ) -> Arc<Self> {
         Arc::new(Self { name, respond: Box::new(respond), answers: AtomicBool::new(true), asked: Mutex::default() })
     }
 }
@@ -114,7 +117,8 @@ fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
     const BUDGET: usize = 60;
     let shown = |compressor: Option<Compressor>| {
         let model = answering("sage", "bad_deployment", "pricing", "rollback");
-        let panel = Panel { models: vec![(SharedModel(model.clone()), PRICE)], output_tokens_max: 1000, caps: PLENTY, wait_ms: 0, compressor };
+        let panel =
+            Panel { models: vec![(SharedModel(model.clone()), PRICE)], output_tokens_max: 1000, caps: PLENTY, wait_ms: 0, compressor };
         let engine = AdvisedEngine::new(EvidenceEngine::new(RETRIEVER.clone(), Settings::default()), panel);
         let diagnosis = ready(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
         assert_eq!(diagnosis.opinions[0].stance, Stance::Agrees, "{}", diagnosis.sentence);

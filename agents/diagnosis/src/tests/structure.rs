@@ -89,7 +89,10 @@ fn the_structure_can_contradict() {
         check(&scene(), &hypothesis_of(Cause::BadDeployment, "cart", cite), None, &passages()),
         "needs evidence that is missing: no rollout of cart",
     );
-    contradicted(check(&scene(), &hypothesis_of(Cause::StuckProcess, "pricing", cite), None, &passages()), "needs evidence that is missing");
+    contradicted(
+        check(&scene(), &hypothesis_of(Cause::StuckProcess, "pricing", cite), None, &passages()),
+        "needs evidence that is missing",
+    );
     contradicted(check(&scene(), &Hypothesis { probability: f64::NAN, ..bad }, None, &passages()), "not a number");
 }
 
@@ -97,7 +100,10 @@ fn the_structure_can_contradict() {
 fn an_effect_does_not_come_before_its_cause() {
     let late =
         Scene::new(400).rollout("pricing", 290).shows("cart", Symptom::ErrorRateHigh, 60).shows("pricing", Symptom::ErrorRateHigh, 300);
-    contradicted(check(&late, &hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]), None, &passages()), "an effect does not come first");
+    contradicted(
+        check(&late, &hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]), None, &passages()),
+        "an effect does not come first",
+    );
     let why = late.abstains();
     assert!(matches!(why, Abstention::Contradicted { .. } | Abstention::LowConfidence { .. } | Abstention::UnknownCause), "{why:?}");
 }

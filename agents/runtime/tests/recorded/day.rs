@@ -373,8 +373,11 @@ fn diagnosis_is_stable_after_release_or_load() {
     ];
     for (marked, (fault, with, expected)) in [true, false].into_iter().flat_map(|marked| faults.map(|fault| (marked, fault))) {
         let (_, verdicts) = diagnose_fault(fault, with, 8, marked);
-        let named: Vec<_> =
-            verdicts.iter().skip_while(|(_, verdict)| verdict == "unknown" || verdict == "passes").map(|(_, verdict)| verdict.as_str()).collect();
+        let named: Vec<_> = verdicts
+            .iter()
+            .skip_while(|(_, verdict)| verdict == "unknown" || verdict == "passes")
+            .map(|(_, verdict)| verdict.as_str())
+            .collect();
         assert_eq!(named, [expected], "{fault:?} with {with:?}: {verdicts:?}");
         assert!(verdicts.last().is_some_and(|(after_s, _)| *after_s <= 480), "{fault:?} with {with:?}: {verdicts:?}");
     }

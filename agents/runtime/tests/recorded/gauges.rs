@@ -1,6 +1,6 @@
 //! Checks that every recorded metric point has the expected measure, value and workload, or a stated reason for being unused.
 
-use super::expected::{METRICS, Expectation, WORKLOADS};
+use super::expected::{Expectation, METRICS, WORKLOADS};
 use super::{detector, read, text, workload};
 use picket_core::signal::Signal;
 use picket_detection::measure::{Meaning, meaning};

@@ -13,10 +13,10 @@ mod incidents;
 mod outage;
 mod spans;
 
-use picket_otlp::normalise_json;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_detection::{DetectionSettings, Detector};
+use picket_otlp::normalise_json;
 use std::path::PathBuf;
 
 /// The timestamp for signals that have none.

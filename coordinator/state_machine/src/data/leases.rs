@@ -184,12 +184,6 @@ impl Leases {
         self.index.by_expiry.first().copied()
     }
 
-    /// Returns when the next lease expires or is preempted.
-    pub(crate) fn due_next(&self) -> Option<Timestamp> {
-        let preempted = self.index.under_notice.iter().filter_map(|id| self.live.get(id)?.preempt_at);
-        preempted.chain(self.index.by_expiry.first().map(|(at, _)| *at)).min()
-    }
-
     pub(crate) fn insert(&mut self, id: LeaseId, lease: Arc<Lease>) {
         for (scope, _) in &lease.scopes {
             self.index.held.insert(scope.clone(), id);

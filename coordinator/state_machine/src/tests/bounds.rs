@@ -117,7 +117,7 @@ fn settings_that_contradict_an_invariant_are_refused() {
 fn in_memory_coordinator_answers_signs_and_watches() {
     use picket_core::coordination::Answer;
     use picket_core::ports::Coordinator as _;
-    let clock: crate::Clock = Arc::new(|| Timestamp(5_000_000));
+    let clock: picket_core::time::Clock = Arc::new(|| Timestamp(5_000_000));
     let coordinator = InMemoryCoordinator::new(settings(), SigningKey::from_bytes(&[3; 32]), clock);
     let now = |future| block_on(future);
     let observer = coordinator.handle(observer());

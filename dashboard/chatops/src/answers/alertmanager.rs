@@ -2,8 +2,8 @@
 
 use super::settings::{SilenceSettings, endpoint_url, server_url};
 use crate::http::{Http, Reply};
-use picket_core::secret::Secret;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
 use picket_files::TokenFile;
 use reqwest::Url;
@@ -58,8 +58,10 @@ impl Alertmanager {
         let query = [("active", "true"), ("silenced", "false"), ("inhibited", "false"), ("filter", &*format!("alertname=\"{name}\""))];
         let url = endpoint_url(&self.url, &["api", "v2", "alerts"], &query);
         let reply: Reply = self.http.get(SERVICE_NAME, &url, self.token().as_ref(), |reply| reply.by_status(SERVICE_NAME)).await?;
-        let alerts: Vec<FiringAlert> = serde_json::from_slice(&reply.body)
-            .map_err(|_| PortError::Unavailable { what: SERVICE_NAME.to_owned(), why: "the response is not a list of alerts".to_owned() })?;
+        let alerts: Vec<FiringAlert> = serde_json::from_slice(&reply.body).map_err(|_| PortError::Unavailable {
+            what: SERVICE_NAME.to_owned(),
+            why: "the response is not a list of alerts".to_owned(),
+        })?;
         Ok(alerts.into_iter().map(|alert| alert.labels).collect())
     }
 

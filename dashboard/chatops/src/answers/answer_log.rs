@@ -83,7 +83,11 @@ mod tests {
         assert!(!answer_log.should_skip("grafana", "i1", "a"));
         answer_log.record("grafana", "i1", "a").unwrap();
         let answer_log = AnswerLog::open(path.clone()).unwrap();
-        assert!(answer_log.should_skip("grafana", "i1", "a") && !answer_log.should_skip("thread", "i1", "a") && !answer_log.should_skip("grafana", "i2", "a"));
+        assert!(
+            answer_log.should_skip("grafana", "i1", "a")
+                && !answer_log.should_skip("thread", "i1", "a")
+                && !answer_log.should_skip("grafana", "i2", "a")
+        );
         for verdict in ["b", "c"] {
             assert!(!answer_log.should_skip("grafana", "i1", verdict));
             answer_log.record("grafana", "i1", verdict).unwrap();

@@ -1,8 +1,8 @@
 //! Follows the incidents on the bus and sends one kind of answer. Each kind has its own follower, so that an unavailable server does
 //! not delay the others.
 
-use super::finding::Finding;
 use super::answer_log::AnswerLog;
+use super::finding::Finding;
 use crate::retry::RetryLimits;
 use picket_core::ids::IncidentId;
 use picket_core::incident_record::IncidentRecord;
@@ -121,18 +121,18 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
                 (Err(_), None) => "given_up",
             };
             metrics::counter!("picket_chatops_answers_total", "to" => A::TO, "result" => result).increment(1);
+            if (answered.is_ok() || pause_ms.is_none())
+                && let Some(done) = self.waiting.remove(&id)
+                && let Err(error) = self.answer_log.record(A::TO, id.as_str(), &done.finding.verdict)
+            {
+                tracing::error!(%error, "cannot record a sent answer; a restart will send it again");
+            }
             if let Err(error) = &answered {
                 tracing::warn!(%error, incident = %id, to = A::TO, result, "alerts could not be answered");
                 if matches!(error, PortError::Unavailable { .. } | PortError::Timeout { .. } | PortError::Full { .. }) {
                     // The server is unavailable, so the remaining answers would fail too. The next step retries them.
                     break;
                 }
-            }
-            if result != "again"
-                && let Some(done) = self.waiting.remove(&id)
-                && let Err(error) = self.answer_log.record(A::TO, id.as_str(), &done.finding.verdict)
-            {
-                tracing::error!(%error, "cannot record a sent answer; a restart will send it again");
             }
         }
     }

@@ -2,9 +2,9 @@
 //! silence. Each answer is sent once per diagnosis.
 
 pub mod alertmanager;
+pub mod answer_log;
 pub mod answerer;
 pub mod finding;
-pub mod answer_log;
 pub mod grafana;
 pub mod settings;
 pub mod silence;

@@ -1,10 +1,9 @@
 //! Proposes to silence the alerts of a diagnosed incident, and silences them after a person has confirmed.
 
 use super::alertmanager::{Alertmanager, Labels};
+use super::answer_log::{read, write};
 use super::answerer::Answer;
 use super::finding::Finding;
-use super::answer_log::{read, write};
-use picket_core::time::Clock;
 use crate::dashboard_link::Dashboard;
 use crate::slack::button::{ButtonKey, Question};
 use crate::slack::client::SlackClient;
@@ -13,6 +12,7 @@ use crate::text::clean;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{Bus, PortError, PortResult};
+use picket_core::time::Clock;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -3,10 +3,10 @@
 //! the key of a person's certificate.
 
 use super::silence::{Silences, publish};
-use picket_core::time::Clock;
 use picket_core::action::Digest;
 use picket_core::ids::{IncidentId, Principal};
 use picket_core::ports::{Bus, PortError, PortResult};
+use picket_core::time::Clock;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;

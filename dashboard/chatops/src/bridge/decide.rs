@@ -1,6 +1,6 @@
 //! Decides which messages are needed, based only on earlier messages and the entry's state.
 
-use super::sent_log::{Alarm, SentLog, Stage, LastMessage};
+use super::sent_log::{Alarm, LastMessage, SentLog, Stage};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -129,7 +129,8 @@ pub fn decide(previous: &SentLog, entry: &LedgerEntry, now: Timestamp) -> Vec<Ou
 #[must_use]
 pub fn decide_gone(previous: &SentLog, id: &EntryId) -> Vec<Outgoing> {
     let Some(sent_log) = previous.of(id) else { return Vec::new() };
-    let chats = [Channel::Slack, Channel::Teams].into_iter().filter(|c| sent_log.last_message(*c).is_some()).map(|c| (c, MessageKind::Gone));
+    let chats =
+        [Channel::Slack, Channel::Teams].into_iter().filter(|c| sent_log.last_message(*c).is_some()).map(|c| (c, MessageKind::Gone));
     let alert = sent_log.alarm.map(|_| (Channel::PagerDuty, MessageKind::Resolve));
     chats.chain(alert).map(|(channel, kind)| Outgoing { channel, kind, entry: id.clone(), step: usize::MAX }).collect()
 }

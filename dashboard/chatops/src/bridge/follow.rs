@@ -1,14 +1,14 @@
 //! Follows the ledger and queues entries on the channels that may need a message.
 
 use super::entry_cache::EntryCache;
-use super::queue::ChannelQueue;
 use super::pending::{Item, Subject};
+use super::queue::ChannelQueue;
 use super::sent_log::Store;
-use picket_core::time::Clock;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::ports::{Coordinator, PortError, PortResult};
+use picket_core::time::Clock;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +61,8 @@ impl<C: Coordinator> Follower<C> {
         self.needs_full_read |= page.compacted || overflowed;
         // Collect the ids before reading the entries. Ids added during the reading belong
         // to entries that exist.
-        let open: BTreeSet<EntryId> = if self.needs_full_read { self.store.read(|sent_log| sent_log.ids().cloned().collect()) } else { BTreeSet::new() };
+        let open: BTreeSet<EntryId> =
+            if self.needs_full_read { self.store.read(|sent_log| sent_log.ids().cloned().collect()) } else { BTreeSet::new() };
         let entries: Vec<LedgerEntry> = if self.needs_full_read {
             with_timeout(0, "entries", self.coordinator.entries(SETTLED_MAX)).await?
         } else {
@@ -100,8 +101,8 @@ impl<C: Coordinator> Follower<C> {
         for queue in &self.queues {
             // Check the queue first: a worker records its messages before it finishes an item.
             let is_known = queue.has(subject.id());
-            let needs =
-                is_known || self.store.read(|sent_log| subject.due(sent_log, (self.clock)())).iter().any(|out| out.channel == queue.channel());
+            let needs = is_known
+                || self.store.read(|sent_log| subject.due(sent_log, (self.clock)())).iter().any(|out| out.channel == queue.channel());
             if needs {
                 queue.put(Item { subject: subject.clone(), stop_epoch, due: None });
             }

@@ -1,11 +1,11 @@
 //! Follows the ledger and sends each necessary message once per channel.
 
-pub mod entry_cache;
 pub mod decide;
+pub mod entry_cache;
 pub mod follow;
-pub mod queue;
 pub mod parts;
 pub mod pending;
 pub mod problems;
+pub mod queue;
 pub mod sent_log;
 pub mod worker;

@@ -1,13 +1,13 @@
 //! Reports components of the mesh that are silent or failing, and workloads that are broken. Reports
 //! again when they work.
 
-use super::decide::{Channel, Outgoing, MessageKind};
-use super::queue::ChannelQueue;
+use super::decide::{Channel, MessageKind, Outgoing};
 use super::pending::{Item, Subject};
 use super::problems::ProblemsView;
+use super::queue::ChannelQueue;
 use super::sent_log::{SentLog, Store};
 use picket_core::ids::EntryId;
-use picket_core::parts::{Part, PartState, PartsView, PartHealth};
+use picket_core::parts::{Part, PartHealth, PartState, PartsView};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! A message is recorded after it was sent. A crash in between repeats it, which is better than
 //! losing a question. For PagerDuty, the `dedup_key` makes a repetition part of the same alert.
 
-use super::decide::{Channel, Outgoing, MessageKind};
+use super::decide::{Channel, MessageKind, Outgoing};
 use crate::slack::client::PostRef;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;

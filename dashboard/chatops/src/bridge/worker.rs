@@ -1,13 +1,13 @@
 //! Processes the queue of one channel: sends messages, records them, and backs off
 //! while the channel is down.
 
-use super::decide::{Outgoing, MessageKind};
-use super::queue::{Deliver, ChannelQueue};
+use super::decide::{MessageKind, Outgoing};
 use super::pending::{Item, Subject};
+use super::queue::{ChannelQueue, Deliver};
 use super::sent_log::Store;
-use picket_core::time::Clock;
 use crate::retry::RetryLimits;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::time::Clock;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -96,7 +96,9 @@ impl<D: Deliver> Worker<D> {
     async fn send_due(&self, item: &Item) -> Result<(), SendError> {
         for _ in 0..MESSAGES_PER_ITEM_MAX {
             let Some(next) = self.next(&item.subject) else { return Ok(()) };
-            let post = self.store_of(&item.subject).read(|sent_log| sent_log.of(&next.entry).and_then(|s| s.last_message(next.channel)?.post.clone()));
+            let post = self
+                .store_of(&item.subject)
+                .read(|sent_log| sent_log.of(&next.entry).and_then(|s| s.last_message(next.channel)?.post.clone()));
             let sent = self.deliver.send(next.kind, &item.subject, item.stop_epoch, post.as_ref()).await;
             let (result, post) = match sent {
                 Ok(post) => ("sent", post),

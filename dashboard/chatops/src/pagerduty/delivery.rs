@@ -1,14 +1,14 @@
 //! Opens and closes alerts in PagerDuty.
 
 use super::event;
-use picket_core::time::Clock;
 use crate::bridge::decide::{Channel, MessageKind};
 use crate::bridge::queue::{Deliver, Subject};
 use crate::dashboard_link::Dashboard;
 use crate::http::{Http, parse_secure_url};
-use picket_core::secret::Secret;
 use crate::slack::client::PostRef;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
+use picket_core::time::Clock;
 use reqwest::Url;
 
 /// The PagerDuty channel.
@@ -49,7 +49,9 @@ impl Deliver for PagerDutyDelivery {
         let body = match (kind, subject) {
             (MessageKind::Raise, Subject::Entry(entry)) => event::trigger(&self.routing_key, entry, &self.dashboard, (self.clock)()),
             (MessageKind::Raise, Subject::Part(update)) => event::trigger_part(&self.routing_key, update, &self.dashboard, (self.clock)()),
-            (MessageKind::Raise, Subject::Problem(update)) => event::trigger_problem(&self.routing_key, update, &self.dashboard, (self.clock)()),
+            (MessageKind::Raise, Subject::Problem(update)) => {
+                event::trigger_problem(&self.routing_key, update, &self.dashboard, (self.clock)())
+            }
             (_, subject) => event::resolve(&self.routing_key, subject.id()),
         };
         self.http.post(what, &self.url, None, &body, |reply| reply.by_status(what)).await?;

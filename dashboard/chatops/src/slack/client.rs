@@ -5,9 +5,9 @@
 use super::bot_token::BotToken;
 use super::message::Message;
 use super::response_url::ResponseUrl;
-use crate::http::{Http, Disposition, Reply, parse_secure_url};
-use picket_core::secret::Secret;
+use crate::http::{Disposition, Http, Reply, parse_secure_url};
 use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -82,7 +82,8 @@ struct ApiResponse {
 }
 
 /// Errors of the Web API after which a retry may succeed.
-const TRANSIENT_ERRORS: &[&str] = &["ratelimited", "rate_limited", "internal_error", "fatal_error", "service_unavailable", "request_timeout"];
+const TRANSIENT_ERRORS: &[&str] =
+    &["ratelimited", "rate_limited", "internal_error", "fatal_error", "service_unavailable", "request_timeout"];
 /// Errors that mean that a message can no longer be updated. A new one is posted instead.
 const NOT_EDITABLE_ERRORS: &[&str] = &["message_not_found", "cant_update_message", "edit_window_closed", "channel_not_found"];
 
@@ -167,8 +168,7 @@ impl SlackClient {
         {
             posted = self.http.post(&what, &url, Some(&renewed), body, |reply| classify(method, &what, reply)).await;
         }
-        serde_json::from_slice(&posted?.body)
-            .map_err(|_| PortError::Unavailable { what, why: "the response is not JSON".to_owned() })
+        serde_json::from_slice(&posted?.body).map_err(|_| PortError::Unavailable { what, why: "the response is not JSON".to_owned() })
     }
 }
 

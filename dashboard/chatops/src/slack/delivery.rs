@@ -3,11 +3,11 @@
 use super::button::ButtonKey;
 use super::client::{PostRef, SlackClient};
 use super::message::{self, MessageContext};
-use picket_core::time::Clock;
 use crate::bridge::decide::{Channel, MessageKind};
 use crate::bridge::queue::{Deliver, Subject};
 use crate::dashboard_link::Dashboard;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::time::Clock;
 use std::sync::Arc;
 
 pub struct SlackDelivery {
@@ -36,7 +36,9 @@ impl Deliver for SlackDelivery {
         };
         // Post questions and pages as new messages, because Slack notifies people only of those.
         // All other changes update the existing message.
-        let Some(post) = post.filter(|_| !matches!(kind, MessageKind::Ask | MessageKind::Page)) else { return self.client.post(&message).await };
+        let Some(post) = post.filter(|_| !matches!(kind, MessageKind::Ask | MessageKind::Page)) else {
+            return self.client.post(&message).await;
+        };
         match self.client.update(post, &message).await {
             Ok(()) => Ok(Some(post.clone())),
             Err(PortError::NotFound { .. }) => self.client.post(&message).await,

@@ -183,7 +183,11 @@ mod tests {
     use serde_json::{Value, json};
 
     fn expected() -> AllowedSource {
-        AllowedSource { team: Some("T1AB".into()), app: Some("A1AB".into()), origin: ResponseOrigin::new("https://hooks.slack.com").unwrap() }
+        AllowedSource {
+            team: Some("T1AB".into()),
+            app: Some("A1AB".into()),
+            origin: ResponseOrigin::new("https://hooks.slack.com").unwrap(),
+        }
     }
 
     fn key() -> ButtonKey {

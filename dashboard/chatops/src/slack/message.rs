@@ -101,7 +101,10 @@ pub fn silence(proposal: &Proposal, why: &str, button: Option<(&ButtonKey, &Ques
         body: clean(why, SECTION_MAX),
         facts: proposal.alert_lines().into_iter().map(|alert| ("Alert", alert)).take(FIELDS_MAX).collect(),
         until: None,
-        footer: format!("To list and silence all of them from a terminal: `picket incident silence {}`", clean(proposal.incident.as_str(), 120)),
+        footer: format!(
+            "To list and silence all of them from a terminal: `picket incident silence {}`",
+            clean(proposal.incident.as_str(), 120)
+        ),
     };
     let button = button.and_then(|(key, question)| {
         let value = key.sign(Verb::Silence, question)?;

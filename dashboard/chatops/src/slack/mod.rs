@@ -1,6 +1,5 @@
 //! Slack messages with buttons, and the handling of button presses.
 
-pub mod press_log;
 pub mod bot_token;
 pub mod button;
 pub mod client;
@@ -8,6 +7,7 @@ pub mod delivery;
 pub mod interaction;
 pub mod message;
 pub mod press;
+pub mod press_log;
 pub mod rate;
 pub mod response_url;
 pub mod routes;

@@ -1,23 +1,23 @@
 //! Turns a button press into a decision and shows the result in Slack.
 
-use super::press_log::{PressLog, PressStatus};
 use super::button::{ButtonKey, Verb};
 use super::client::SlackClient;
 use super::interaction::{AllowedSource, Press, UnverifiedPress};
 use super::message::{self, MessageContext};
-use picket_core::time::Clock;
+use super::press_log::{PressLog, PressStatus};
 use crate::answers::silence::Silences;
 use crate::approver::Approver;
-use crate::bridge::entry_cache::EntryCache;
 use crate::bridge::decide::MessageKind;
+use crate::bridge::entry_cache::EntryCache;
 use crate::dashboard_link::Dashboard;
 use crate::people::{ApproverName, Directory};
 use crate::retry::RetryLimits;
-use picket_core::secret::Secret;
 use crate::summary;
 use picket_core::coordination::{Answer, Decision};
 use picket_core::ledger::EntryState;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
+use picket_core::time::Clock;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -113,10 +113,7 @@ impl<A: Approver> PressHandler<A> {
             }
             (Ok(person), Err(no)) => {
                 tracing::warn!(%user, person = %person.person(), verb = verb.as_str(), why = %no, "a press in Slack was refused");
-                (
-                    "bad_button",
-                    Some(message::ephemeral(&format!("Nothing was done: {no}. The dashboard shows the entry's current state."))),
-                )
+                ("bad_button", Some(message::ephemeral(&format!("Nothing was done: {no}. The dashboard shows the entry's current state."))))
             }
             (Ok(person), Ok(press)) if press.verb == Verb::Silence => self.silence(&person, &press).await,
             (Ok(person), Ok(press)) => match self.decide(&person, &press).await {
@@ -188,9 +185,7 @@ impl<A: Approver> PressHandler<A> {
                 match press.verb {
                     Verb::Approve => self.approver.approve(person, id, entry, press.digest.clone(), press.stop_epoch).await,
                     Verb::Deny => self.approver.deny(person, id, entry, "denied in Slack, no reason given".to_owned()).await,
-                    Verb::Silence => {
-                        Err(PortError::refused("the ledger", "a silence is not one of its entries"))
-                    }
+                    Verb::Silence => Err(PortError::refused("the ledger", "a silence is not one of its entries")),
                 }
             };
             let answer = tokio::time::timeout(self.approve_deadline, call).await;

@@ -41,11 +41,7 @@ impl ResponseOrigin {
     /// Returns why the address is invalid, without quoting it.
     pub fn check(&self, text: &str) -> Result<ResponseUrl, String> {
         let url = crate::http::parse_secure_url(text).map_err(|why| format!("the response_url {why}"))?;
-        if url.origin() == self.0.origin() {
-            Ok(ResponseUrl(url))
-        } else {
-            Err("the response_url does not point to Slack".to_owned())
-        }
+        if url.origin() == self.0.origin() { Ok(ResponseUrl(url)) } else { Err("the response_url does not point to Slack".to_owned()) }
     }
 }
 

@@ -48,8 +48,12 @@ struct Endpoint<A> {
 /// Serves `POST /slack/interactions` and `GET /healthz`. The limit per address requires
 /// [`Router::into_make_service_with_connect_info`] with [`SocketAddr`].
 pub fn router<A: Approver>(handler: Arc<PressHandler<A>>, bounds: RequestLimits) -> Router {
-    let endpoint = Endpoint { handler, rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst, SOURCES_MAX)), bounds, since: Instant::now() };
-    Router::new().route("/slack/interactions", post(interactions::<A>)).route("/healthz", get(async || "ok\n")).with_state(Arc::new(endpoint))
+    let endpoint =
+        Endpoint { handler, rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst, SOURCES_MAX)), bounds, since: Instant::now() };
+    Router::new()
+        .route("/slack/interactions", post(interactions::<A>))
+        .route("/healthz", get(async || "ok\n"))
+        .with_state(Arc::new(endpoint))
 }
 
 async fn interactions<A: Approver>(State(endpoint): State<Arc<Endpoint<A>>>, request: Request) -> (StatusCode, &'static str) {

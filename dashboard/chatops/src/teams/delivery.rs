@@ -1,15 +1,15 @@
 //! The Microsoft Teams channel of the bridge.
 
 use super::card::{card, render_with_link};
-use picket_core::time::Clock;
 use crate::bridge::decide::{Channel, MessageKind};
 use crate::bridge::queue::{Deliver, Subject};
 use crate::dashboard_link::Dashboard;
 use crate::http::{Http, parse_secure_url};
-use picket_core::secret::Secret;
 use crate::slack::client::PostRef;
 use crate::summary::Summary;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
+use picket_core::time::Clock;
 use reqwest::Url;
 
 pub struct TeamsDelivery {
@@ -41,7 +41,9 @@ impl Deliver for TeamsDelivery {
             Subject::Entry(entry) => card(&Summary::of(kind, entry, (self.clock)()), &entry.id, &self.dashboard),
             Subject::Gone(id) => card(&Summary::gone(id), id, &self.dashboard),
             Subject::Part(update) => render_with_link(&Summary::part(&update.state), self.dashboard.parts()),
-            Subject::Problem(update) => render_with_link(&Summary::problem(&update.problem), self.dashboard.incident(&update.problem.incident)),
+            Subject::Problem(update) => {
+                render_with_link(&Summary::problem(&update.problem), self.dashboard.incident(&update.problem.incident))
+            }
         };
         self.http.post(what, &self.webhook, None, &body, |reply| reply.by_status(what)).await?;
         Ok(None)

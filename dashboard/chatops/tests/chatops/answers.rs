@@ -3,9 +3,9 @@
 use super::mock::{DEADLINE, MockServer, eventually, quick_http};
 use super::slack_shape::check_body;
 use picket_chatops::answers::alertmanager::{Alertmanager, Labels};
+use picket_chatops::answers::answer_log::AnswerLog;
 use picket_chatops::answers::answerer::{Answer, Answerer, Pace};
 use picket_chatops::answers::finding::Finding;
-use picket_chatops::answers::answer_log::AnswerLog;
 use picket_chatops::answers::grafana::GrafanaAnnotations;
 use picket_chatops::answers::settings::{GrafanaSettings, SilenceSettings};
 use picket_chatops::answers::silence::{Proposal, SilenceProposals, Silences};
@@ -13,13 +13,13 @@ use picket_chatops::answers::silence_requests::{SilenceRequest, SilenceRequests}
 use picket_chatops::answers::thread::ThreadReplies;
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::retry::RetryLimits;
-use picket_core::secret::Secret;
 use picket_chatops::slack::client::{SlackClient, Transport};
 use picket_chatops::wall_clock;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, Delivery, PortError, PortResult, Subscription, TopicValue};
+use picket_core::secret::Secret;
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};

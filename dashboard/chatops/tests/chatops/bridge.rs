@@ -6,14 +6,13 @@ use super::ledger::Ledger;
 use super::mock::{MockServer, RecordedRequest, eventually};
 use super::slack_shape::{all_text, check_body, value_of};
 use picket_chatops::approver::PerPerson;
-use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::bridge::decide::{Channel, MessageKind};
+use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::bridge::follow::Follower;
-use picket_chatops::bridge::queue::{Deliver, ChannelQueue, Subject};
+use picket_chatops::bridge::queue::{ChannelQueue, Deliver, Subject};
 use picket_chatops::bridge::sent_log::Store;
 use picket_chatops::bridge::worker::{Pauses, Worker};
 use picket_chatops::retry::RetryLimits;
-use picket_core::secret::Secret;
 use picket_chatops::service::{ChatOps, Clocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::client::PostRef;
@@ -21,6 +20,7 @@ use picket_chatops::slack::signature::sign;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::ledger::EntryState as S;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
 use serde_json::json;
 use std::net::SocketAddr;
@@ -64,7 +64,7 @@ pub struct Run {
 
 impl Run {
     pub async fn start(settings: &ChatOpsSettings, folder: &Path, ledger: &Ledger) -> Self {
-        let clock: picket_chatops::Clock = Arc::new(|| START);
+        let clock: picket_core::time::Clock = Arc::new(|| START);
         let clocks = Clocks { run: clock.clone(), wall: clock };
         let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
         let chat = ChatOps::start(settings, &folder.join("state"), approver, clocks).await.unwrap();
@@ -146,8 +146,9 @@ async fn a_restart_repeats_nothing_and_misses_nothing() {
         Store::open(&told).is_ok_and(|s| {
             s.read(|sent_log| {
                 ["act-1", "act-2", "act-3"].iter().all(|id| {
-                    sent_log.of(&(*id).into())
-                        .is_some_and(|e| e.last_message(Channel::Slack).is_some() && e.last_message(Channel::Teams).is_some() && e.alarm.is_some())
+                    sent_log.of(&(*id).into()).is_some_and(|e| {
+                        e.last_message(Channel::Slack).is_some() && e.last_message(Channel::Teams).is_some() && e.alarm.is_some()
+                    })
                 })
             })
         })
@@ -268,7 +269,7 @@ impl Fixture {
         let store = Arc::new(Store::open(folder.path().join("told.json")).unwrap());
         let queue = Arc::new(ChannelQueue::new(Channel::Slack, max));
         let now = Arc::new(AtomicI64::new(START.0));
-        let clock: picket_chatops::Clock = {
+        let clock: picket_core::time::Clock = {
             let now = now.clone();
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
         };

@@ -10,7 +10,6 @@ use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::http::Http;
 use picket_chatops::pagerduty::delivery::PagerDutyDelivery;
 use picket_chatops::retry::RetryLimits;
-use picket_core::secret::Secret;
 use picket_chatops::slack::button::ButtonKey;
 use picket_chatops::slack::client::{PostRef, SlackClient, Transport};
 use picket_chatops::slack::delivery::SlackDelivery;
@@ -18,6 +17,7 @@ use picket_chatops::teams::delivery::TeamsDelivery;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::ports::PortError;
+use picket_core::secret::Secret;
 use picket_files::TokenFile;
 use serde_json::json;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use std::time::Duration;
 
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 
-fn clock() -> picket_chatops::Clock {
+fn clock() -> picket_core::time::Clock {
     Arc::new(|| START)
 }
 

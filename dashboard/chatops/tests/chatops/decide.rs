@@ -1,7 +1,7 @@
 //! Tests which messages are sent for every path through the ledger's states.
 
 use super::entries::{ANSWER_MS, START, awaiting_approval, low_severity, moved, through};
-use picket_chatops::bridge::decide::{Channel, Outgoing, MessageKind, decide, decide_gone};
+use picket_chatops::bridge::decide::{Channel, MessageKind, Outgoing, decide, decide_gone};
 use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentLog, Store};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -93,14 +93,21 @@ fn late_regression_pages_until_resolved() {
     let harmful = LedgerEntry { paging: true, ..settled.clone() };
     let mut sent_log = SentLog::default();
     assert_eq!(send_due(&mut sent_log, &settled), []);
-    assert_eq!(send_due(&mut sent_log, &harmful), [(Channel::Slack, MessageKind::Page), (Channel::Teams, MessageKind::Page), (Channel::PagerDuty, MessageKind::Raise)]);
+    assert_eq!(
+        send_due(&mut sent_log, &harmful),
+        [(Channel::Slack, MessageKind::Page), (Channel::Teams, MessageKind::Page), (Channel::PagerDuty, MessageKind::Raise)]
+    );
     assert_eq!(send_due(&mut sent_log, &harmful), [], "once is enough");
-    assert_eq!(send_due(&mut sent_log, &settled), [(Channel::Slack, MessageKind::Over), (Channel::Teams, MessageKind::Over), (Channel::PagerDuty, MessageKind::Resolve)]);
+    assert_eq!(
+        send_due(&mut sent_log, &settled),
+        [(Channel::Slack, MessageKind::Over), (Channel::Teams, MessageKind::Over), (Channel::PagerDuty, MessageKind::Resolve)]
+    );
 }
 
 #[test]
 fn severe_or_failed_action_opens_one_alert() {
-    let sent = messages_per_state(Channel::PagerDuty, awaiting_approval("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]);
+    let sent =
+        messages_per_state(Channel::PagerDuty, awaiting_approval("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]);
     assert_eq!(sent, [vec![MessageKind::Raise], vec![], vec![], vec![], vec![], vec![MessageKind::Resolve]]);
     let sent = messages_per_state(
         Channel::PagerDuty,
@@ -110,7 +117,11 @@ fn severe_or_failed_action_opens_one_alert() {
     assert_eq!(sent[..4], [vec![], vec![], vec![], vec![]]);
     assert_eq!(sent[4..], [vec![MessageKind::Raise], vec![MessageKind::Resolve], vec![MessageKind::Raise], vec![MessageKind::Resolve]]);
     // If an action of high severity goes wrong, its open alert is updated.
-    let sent = messages_per_state(Channel::PagerDuty, awaiting_approval("a"), &[S::Approved, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Settled]);
+    let sent = messages_per_state(
+        Channel::PagerDuty,
+        awaiting_approval("a"),
+        &[S::Approved, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Settled],
+    );
     assert_eq!(sent[2..], [vec![], vec![MessageKind::Raise], vec![], vec![MessageKind::Raise], vec![MessageKind::Resolve]]);
 }
 
@@ -129,7 +140,10 @@ fn closes_removed_entry_on_all_channels() {
     let mut sent_log = SentLog::default();
     send_due(&mut sent_log, &awaiting_approval("a"));
     let says: Vec<_> = decide_gone(&sent_log, &"a".into()).into_iter().map(|out| (out.channel, out.kind)).collect();
-    assert_eq!(says, [(Channel::Slack, MessageKind::Gone), (Channel::Teams, MessageKind::Gone), (Channel::PagerDuty, MessageKind::Resolve)]);
+    assert_eq!(
+        says,
+        [(Channel::Slack, MessageKind::Gone), (Channel::Teams, MessageKind::Gone), (Channel::PagerDuty, MessageKind::Resolve)]
+    );
     for out in decide_gone(&sent_log, &"a".into()) {
         sent_log.record(&out, false, None);
     }

@@ -200,7 +200,8 @@ impl Coordinator for Ledger {
     }
 
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
-        let page = |inner: &Inner| WatchPage { now: None,
+        let page = |inner: &Inner| WatchPage {
+            now: None,
             changes: inner.changes.iter().filter(|c| c.revision > revision).cloned().collect(),
             revision: inner.revision,
             compacted: revision < inner.forgotten,

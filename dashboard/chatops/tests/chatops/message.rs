@@ -5,7 +5,7 @@ use super::slack_shape::{all_text, check_blocks, check_body, value_of};
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::slack::button::{ButtonKey, Verb};
-use picket_chatops::slack::message::{MessageContext, message, ephemeral};
+use picket_chatops::slack::message::{MessageContext, ephemeral, message};
 use picket_chatops::summary::Summary;
 use picket_chatops::teams::card::card;
 use picket_core::action::{Action, Remediation};
@@ -19,7 +19,16 @@ use picket_core::time::Timestamp;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-const KINDS: [MessageKind; 8] = [MessageKind::Ask, MessageKind::AskedAgain, MessageKind::Answered, MessageKind::Page, MessageKind::Over, MessageKind::Gone, MessageKind::Raise, MessageKind::Resolve];
+const KINDS: [MessageKind; 8] = [
+    MessageKind::Ask,
+    MessageKind::AskedAgain,
+    MessageKind::Answered,
+    MessageKind::Page,
+    MessageKind::Over,
+    MessageKind::Gone,
+    MessageKind::Raise,
+    MessageKind::Resolve,
+];
 
 fn dashboard() -> Dashboard {
     Dashboard::new("https://picket.example").unwrap()
@@ -75,7 +84,11 @@ fn buttons_require_question_and_listener() {
         assert_eq!(has, kind == MessageKind::Ask, "{kind:?}");
     }
     let dashboard = dashboard();
-    let deaf = message(MessageKind::Ask, &awaiting_approval("act-7"), MessageContext { key: None, dashboard: &dashboard, stop_epoch: 4, now: START });
+    let deaf = message(
+        MessageKind::Ask,
+        &awaiting_approval("act-7"),
+        MessageContext { key: None, dashboard: &dashboard, stop_epoch: 4, now: START },
+    );
     assert_eq!(value_of(&json!(deaf.blocks), "picket_approve"), None);
 }
 
@@ -106,10 +119,15 @@ fn shows_approver_and_outcome() {
 #[test]
 fn page_includes_report() {
     let report = Some(Report::CannotTell { why: "the version before is gone".into(), landed: None, fenced: true });
-    let lost =
-        LedgerEntry { report, ..through(low_severity(awaiting_approval("act-7")), &[EntryState::Approved, EntryState::Claimed, EntryState::Indeterminate]) };
+    let lost = LedgerEntry {
+        report,
+        ..through(low_severity(awaiting_approval("act-7")), &[EntryState::Approved, EntryState::Claimed, EntryState::Indeterminate])
+    };
     let text = all_text(&shown(MessageKind::Page, &lost));
-    assert!(text.contains("Outcome unknown, please resolve: restart") && text.contains("outcome unknown: the version before is gone"), "{text}");
+    assert!(
+        text.contains("Outcome unknown, please resolve: restart") && text.contains("outcome unknown: the version before is gone"),
+        "{text}"
+    );
 }
 
 /// Creates an entry with hostile text in every field from outside.

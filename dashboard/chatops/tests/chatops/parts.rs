@@ -11,7 +11,7 @@ use picket_chatops::bridge::decide::Channel;
 use picket_chatops::bridge::sent_log::{EntryMessages, Store};
 use picket_chatops::service::{ChatOps, Clocks};
 use picket_core::ids::AgentKind;
-use picket_core::parts::{Failure, Part, PartState, PartHealth};
+use picket_core::parts::{Failure, Part, PartHealth, PartState};
 use picket_core::ports::{PortError, WorkReporter};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -43,7 +43,7 @@ struct Run {
 
 impl Run {
     async fn start(folder: &Path, mock: &MockServer, standing: PartHealth) -> Self {
-        let clock: picket_chatops::Clock = Arc::new(|| START);
+        let clock: picket_core::time::Clock = Arc::new(|| START);
         let ledger = Ledger::new();
         let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
         let clocks = Clocks { run: clock.clone(), wall: clock };
@@ -74,7 +74,9 @@ async fn reports_silent_component_once_then_resolves() {
     assert_eq!(mock.wait("/pagerduty", 1).await[0].body["dedup_key"], "picket-part-agent-sre");
     let noted = folder.path().join("state/told-of-parts.json");
     eventually("all is noted", || {
-        let is_notified = |sent_log: &EntryMessages| sent_log.last_message(Channel::Slack).is_some() && sent_log.last_message(Channel::Teams).is_some() && sent_log.alarm.is_some();
+        let is_notified = |sent_log: &EntryMessages| {
+            sent_log.last_message(Channel::Slack).is_some() && sent_log.last_message(Channel::Teams).is_some() && sent_log.alarm.is_some()
+        };
         Store::open(&noted).is_ok_and(|store| store.read(|sent_log| sent_log.of(&"part-agent-sre".into()).is_some_and(is_notified)))
     })
     .await;

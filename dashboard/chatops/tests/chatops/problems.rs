@@ -25,7 +25,7 @@ async fn reports_broken_workload_once_then_resolves() {
         since: START,
         is_over: false,
     };
-    let clock: picket_chatops::Clock = Arc::new(|| START);
+    let clock: picket_core::time::Clock = Arc::new(|| START);
     let ledger = Ledger::new();
     let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
     let clocks = Clocks { run: clock.clone(), wall: clock };

@@ -3,8 +3,8 @@
 
 use super::entries::{awaiting_approval, low_severity, moved};
 use picket_chatops::bridge::decide::Channel;
-use picket_chatops::bridge::queue::ChannelQueue;
 use picket_chatops::bridge::pending::{Item, PendingItems, PutOutcome, Subject};
+use picket_chatops::bridge::queue::ChannelQueue;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use tokio::time::Instant;

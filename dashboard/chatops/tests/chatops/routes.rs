@@ -7,18 +7,17 @@ use super::mock::{DEADLINE, MockServer, RecordedRequest, quick_http};
 use super::slack_shape::{all_text, check_body, value_of};
 use picket_chatops::answers::silence::Silences;
 use picket_chatops::approver::PerPerson;
-use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::bridge::decide::MessageKind;
+use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::people::{Directory, PersonName, Role, SlackUser};
 use picket_chatops::retry::RetryLimits;
-use picket_core::secret::Secret;
-use picket_chatops::slack::press_log::PressLog;
 use picket_chatops::slack::button::ButtonKey;
 use picket_chatops::slack::client::{SlackClient, Transport};
 use picket_chatops::slack::interaction::AllowedSource;
 use picket_chatops::slack::message::{MessageContext, message};
 use picket_chatops::slack::press::{PressHandler, PressLimiter};
+use picket_chatops::slack::press_log::PressLog;
 use picket_chatops::slack::response_url::ResponseOrigin;
 use picket_chatops::slack::routes::{RequestLimits, router};
 use picket_chatops::slack::signature::sign;
@@ -26,6 +25,7 @@ use picket_core::action::Digest;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
+use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -38,7 +38,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 const SIGNING: &str = "8f742231b10e8888abcd99yyyzzz85a5";
 
 fn no_silences() -> Arc<Silences> {
-    let clock: picket_chatops::Clock = Arc::new(|| START);
+    let clock: picket_core::time::Clock = Arc::new(|| START);
     Arc::new(Silences::open("/nonexistent/silences.json".into(), BTreeMap::new(), clock).unwrap())
 }
 
@@ -66,7 +66,7 @@ impl Fixture {
         let entry_cache = Arc::new(EntryCache::default());
         entry_cache.record(&entry);
         let now = Arc::new(AtomicI64::new(START.0));
-        let clock: picket_chatops::Clock = {
+        let clock: picket_core::time::Clock = {
             let now = now.clone();
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
         };
@@ -337,7 +337,10 @@ async fn names_person_who_decided_elsewhere() {
         .put(LedgerEntry { approved_by: Some("human:max".into()), ..super::entries::moved(fixture.entry.clone(), EntryState::Approved) });
     // The bridge does not know the new state yet, so the response contains
     // the coordinator's message.
-    assert_ephemeral(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await, "act-7 is Approved, not AwaitingApproval");
+    assert_ephemeral(
+        &fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await,
+        "act-7 is Approved, not AwaitingApproval",
+    );
     fixture.entry_cache.record(&fixture.ledger.entry("act-7"));
     assert_ephemeral(&fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000102").await, "Already decided by human:max: approved");
 }
@@ -382,7 +385,10 @@ async fn retries_with_same_request_id() {
 async fn reports_reason_for_refusal() {
     let fixture = Fixture::new().await;
     fixture.ledger.set_stop(false, 5);
-    assert_ephemeral(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await, "The coordinator refused: the consent is void");
+    assert_ephemeral(
+        &fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await,
+        "The coordinator refused: the consent is void",
+    );
     // Nothing was decided, so a denial is still possible.
     assert!(all_text(&fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000102").await.body).contains("human:lee"));
 }
@@ -393,7 +399,9 @@ async fn handles_press_for_uncached_entry() {
     let unknown = LedgerEntry { id: EntryId::from("act-8"), ..fixture.entry.clone() };
     fixture.ledger.put(unknown.clone());
     let (key, dashboard) = (ButtonKey::new(&[9; 32]), Dashboard::default());
-    let blocks = json!(message(MessageKind::Ask, &unknown, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START }).blocks);
+    let blocks = json!(
+        message(MessageKind::Ask, &unknown, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START }).blocks
+    );
     let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
     payload["actions"][0]["value"] = json!(value_of(&blocks, "picket_approve").unwrap());
     assert_eq!(fixture.press(&payload).await, 200);

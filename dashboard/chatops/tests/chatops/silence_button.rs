@@ -10,13 +10,13 @@ use picket_chatops::answers::settings::SilenceSettings;
 use picket_chatops::approver::PerPerson;
 use picket_chatops::people::Role;
 use picket_chatops::retry::RetryLimits;
-use picket_core::secret::Secret;
 use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::signature::sign;
 use picket_chatops::wall_clock;
 use picket_core::ids::Principal;
 use picket_core::ports::Bus as _;
+use picket_core::secret::Secret;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -77,7 +77,8 @@ async fn button_silences_alerts() {
         settle: Duration::from_millis(20),
         failures: RetryLimits { base_ms: 10, cap_ms: 50, attempts: 100 },
     };
-    let chat = chat.answering(AnswerContext { bus: bus.clone(), service_of: Arc::new(service_of), signer_of: Arc::new(reject_signature), pace });
+    let chat =
+        chat.answering(AnswerContext { bus: bus.clone(), service_of: Arc::new(service_of), signer_of: Arc::new(reject_signature), pace });
     let running = tokio::spawn(chat.run(ledger.clone(), std::future::pending()));
 
     bus.put("incident.inc-1", serde_json::to_vec(&record("bad_deployment")).unwrap()).await.unwrap();

@@ -3,7 +3,7 @@
 use super::alerts::{ConvertedAlerts, convert_alerts};
 use super::architecture::graph;
 use super::read::{Scenario, Truth, scenarios};
-use super::report::{ItBenchError, ItBenchReport, ScenarioResult, Outcome};
+use super::report::{ItBenchError, ItBenchReport, Outcome, ScenarioResult};
 use crate::Dataset;
 use picket_core::anomaly::Anomaly;
 use picket_core::diagnosis::Verdict;

@@ -10,7 +10,7 @@ mod read;
 mod report;
 
 pub use evaluate::evaluate;
-pub use report::{ItBenchError, ItBenchReport, ScenarioResult, Outcome};
+pub use report::{ItBenchError, ItBenchReport, Outcome, ScenarioResult};
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! Tests with a small handwritten data set in the benchmark's format.
 
 use super::read::scenarios;
-use super::{ItBenchError, ItBenchReport, ScenarioResult, Outcome, evaluate};
+use super::{ItBenchError, ItBenchReport, Outcome, ScenarioResult, evaluate};
 use crate::{Dataset, DatasetError};
 use std::path::Path;
 

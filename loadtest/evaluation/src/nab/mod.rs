@@ -10,7 +10,6 @@
 //! | `scorer` | the value of a detection in each row, the search for the best threshold, the normalised score |
 //! | `report` | runs picket's own detector on a data set |
 
-mod civil;
 mod corpus;
 mod cost;
 mod report;

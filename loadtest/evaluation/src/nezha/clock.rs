@@ -1,8 +1,6 @@
 //! Reads times such as `2022-08-22 03:51:19.573905004 +0000 UTC m=+0.079858984`. Without a
 //! time zone, UTC is assumed.
 
-
-
 /// Returns the seconds since the Unix epoch.
 pub(super) fn seconds(text: &str) -> Option<f64> {
     let mut words = text.split_whitespace();

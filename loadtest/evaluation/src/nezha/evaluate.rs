@@ -1,7 +1,7 @@
 //! Ranks the causes of every fault of a day and checks that none is named in normal windows.
 
 use super::read::{Day, day as read_day};
-use crate::root_cause::{NormalWindows, CaseResult, RootCauseReport, by_largest_z, position};
+use crate::root_cause::{CaseResult, NormalWindows, RootCauseReport, by_largest_z, position};
 use crate::{Dataset, DatasetError};
 use picket_diagnosis::root_cause::{Alert, MetricKind, Normality, Period, WindowShape, rank};
 

@@ -6,7 +6,7 @@ mod read;
 
 pub use evaluate::{Miss, RetrievalReport, evaluate};
 pub(crate) use read::lines;
-pub use read::{Question, documents, strip_alert_name, questions};
+pub use read::{Question, documents, questions, strip_alert_name};
 
 #[cfg(test)]
 mod tests;

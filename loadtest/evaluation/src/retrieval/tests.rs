@@ -1,6 +1,6 @@
 //! Tests with a small handwritten data set.
 
-use super::{documents, evaluate, strip_alert_name, questions};
+use super::{documents, evaluate, questions, strip_alert_name};
 use crate::DatasetError;
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder;

@@ -9,7 +9,6 @@ use picket_diagnosis::embed_hash::HashEmbedder;
 use picket_evaluation::grounding::{alerts, reuse, shortening};
 use picket_evaluation::retrieval::{documents, questions};
 
-
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn cache_hits_only_for_same_alert() {

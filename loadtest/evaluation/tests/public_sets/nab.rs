@@ -4,8 +4,8 @@
 use crate::data;
 use flate2::read::GzDecoder;
 use picket_detection::StreamProfile;
-use picket_evaluation::nab::{Corpus, CostProfile, NabReport, ScoredCorpus, detect, evaluate, report};
 use picket_evaluation::Dataset;
+use picket_evaluation::nab::{Corpus, CostProfile, NabReport, ScoredCorpus, detect, evaluate, report};
 use std::io::Read as _;
 
 fn set() -> Dataset {

@@ -3,7 +3,7 @@
 
 use crate::data;
 use picket_diagnosis::Retriever;
-use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, strip_alert_name, questions};
+use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, questions, strip_alert_name};
 use std::time::Instant;
 
 /// Evaluates the data set in `PICKET_DATA` or in `shared/data` beside the repository. Returns

@@ -2,6 +2,7 @@
 //! check and in the coordinator.
 
 use anyhow::{Context as _, bail};
+use picket_agent_runtime::EarlyPolicy;
 use picket_coordinator::{NodeConfig, RaftTimers, pki, serve_on};
 use picket_coordinator_client::{ClientConfig, CoordinatorClient};
 use picket_core::action::{Action, Remediation};
@@ -16,7 +17,6 @@ use picket_core::ports::{Coordinator as _, SafetyPolicyEngine as _};
 use picket_core::proposal::Proposal;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_agent_runtime::EarlyPolicy;
 use picket_state_machine::Settings;
 use std::collections::BTreeMap;
 use std::path::Path;

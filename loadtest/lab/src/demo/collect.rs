@@ -4,12 +4,12 @@ use super::layout::Layout;
 use super::recorder::{IncidentRecorder, read_truth};
 use crate::adjudicator::PhaseReport;
 use picket::wiring::Wiring;
-use picket_sqlite::SqliteAuditLog;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::invariants::Invariant;
 use picket_core::ports::Coordinator as _;
 use picket_loadtest::report::{self, Observations, Report};
 use picket_loadtest::scenario::Scenario;
+use picket_sqlite::SqliteAuditLog;
 
 /// Maximum number of ended entries that are read. A run creates fewer.
 const ENTRIES_MAX: usize = 1000;

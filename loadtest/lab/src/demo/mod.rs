@@ -4,8 +4,8 @@
 mod collect;
 mod layout;
 mod oncall;
-mod terminal;
 mod recorder;
+mod terminal;
 
 pub use collect::DemoReport;
 pub use layout::Layout;
@@ -107,7 +107,12 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     let names: Vec<String> =
         ["east", "west", "north", "south"].iter().take(usize::from(options.clusters)).map(ToString::to_string).collect();
     let screen = terminal::Terminal::new(quiet, options.length_s());
-    screen.print_line(&format!("seed {seed} · scenario {} · {} clusters · clock at {}x", options.scenario.as_str(), names.len(), options.speed));
+    screen.print_line(&format!(
+        "seed {seed} · scenario {} · {} clusters · clock at {}x",
+        options.scenario.as_str(),
+        names.len(),
+        options.speed
+    ));
 
     screen.step("embedding the runbooks (first run only, about 30 seconds)");
     tokio::task::spawn_blocking(picket::roles::agent::load_retriever_with_fallback).await??;

@@ -1,14 +1,14 @@
 //! Records the incidents that the demo's mesh publishes, and passes them to the adjudicator with the simulators' ground truth.
 
 use super::layout::Layout;
+use crate::adjudicator::{Adjudicator, PhaseReport};
 use crate::history::History;
-use crate::adjudicator::{PhaseReport, Adjudicator};
-use picket_nats::JetStreamBus;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus as _, PortResult};
 use picket_core::time::Timestamp;
 use picket_loadtest::truth::{self, TruthRecord};
+use picket_nats::JetStreamBus;
 use std::path::PathBuf;
 
 /// Collects all messages about incidents.

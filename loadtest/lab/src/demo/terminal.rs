@@ -4,7 +4,6 @@ use super::collect::DemoReport;
 use super::layout::Layout;
 use crate::score_table::ScoreTable;
 use indicatif::{ProgressBar, ProgressStyle};
-use picket_nats::JetStreamBus;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, EntryId, IncidentId};
@@ -13,6 +12,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _};
+use picket_nats::JetStreamBus;
 use std::collections::BTreeMap;
 use std::time::Instant;
 

@@ -1,11 +1,11 @@
 //! `picket eval`: measures the quality of detection, diagnosis and actions.
 
+mod change_feed;
 mod itbench;
 mod nab;
 mod retrieval;
 mod root_cause;
 pub mod scenarios;
-mod change_feed;
 pub mod world;
 
 /// Measure accuracy.

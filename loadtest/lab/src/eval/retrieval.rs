@@ -4,7 +4,7 @@
 use anyhow::Context as _;
 use picket_diagnosis::Retriever;
 use picket_embedding::MiniLm;
-use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, strip_alert_name, questions};
+use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, questions, strip_alert_name};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

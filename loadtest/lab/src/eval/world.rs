@@ -1,8 +1,8 @@
 //! Runs the whole mesh in one process on virtual time.
 
 use super::change_feed::ChangeFeed;
-use crate::history::History;
 use crate::adjudicator::Adjudicator;
+use crate::history::History;
 use crate::simulator::WARMUP_S;
 use ed25519_dalek::SigningKey;
 use picket::observer_reader::Kubernetes;
@@ -10,7 +10,10 @@ use picket::roles::agent::profile;
 use picket::roles::coordinator::compress_days;
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
-use picket_otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces};
+use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
+use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::Digest;
 use picket_core::config::{Config, Span};
 use picket_core::coordination::Command;
@@ -31,10 +34,7 @@ use picket_loadtest::kubernetes_api::{self, ApiTokens};
 use picket_loadtest::report::{GRACE_EMITTER_MS, Observations};
 use picket_loadtest::scenario::{EARN_DAY_S, Scenario, schedule, schedule_at_pace};
 use picket_loadtest::truth::TruthRecord;
-use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
-use picket_agent_runtime::EarlyPolicy;
-use picket_cluster_control::observer::{Observer, ObserverSettings};
+use picket_otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces};
 use picket_state_machine::{InMemoryCoordinator, InMemoryHandle};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -32,7 +32,11 @@ async fn agents_earn_phases_and_act_within_them() {
         for act in acts {
             let claimed = at(act, EntryState::Claimed).unwrap();
             assert!(claimed >= assist, "{} acted in Observe: {act:?}", one.agent);
-            assert!(claimed >= autonomous || at(act, EntryState::Approved).is_some(), "{} acted in Assist without approval: {act:?}", one.agent);
+            assert!(
+                claimed >= autonomous || at(act, EntryState::Approved).is_some(),
+                "{} acted in Assist without approval: {act:?}",
+                one.agent
+            );
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Runs many seeds in parallel and sums up the results.
 
-use crate::finding::Kind;
 use crate::events::{EventCounts, SimEvent, zero_counts};
+use crate::finding::Kind;
 use crate::options::Options;
 use crate::run::{Outcome, run_seed};
 use picket_core::invariants::{Invariant, no_violations};

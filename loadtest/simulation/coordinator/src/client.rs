@@ -142,7 +142,8 @@ impl Client {
             Ok(node.machine.read_at(|state, last| (state.status(), last.map_or(0, |l| l.index))))
         };
         let seen = self.call_with_retries("status", (), handle).await;
-        let ended = seen.as_ref().map_or(CallResult::Unknown, |(status, index)| CallResult::Read { index: *index, digest: digest_of(status) });
+        let ended =
+            seen.as_ref().map_or(CallResult::Unknown, |(status, index)| CallResult::Read { index: *index, digest: digest_of(status) });
         self.world.history().end(number, ended);
         seen.map(|(status, _)| status)
     }
@@ -155,7 +156,8 @@ impl Client {
             Ok(node.machine.read_at(|state, last| (state.entries(settled_max), last.map_or(0, |l| l.index))))
         };
         let seen = self.call_with_retries("entries", (), handle).await;
-        let ended = seen.as_ref().map_or(CallResult::Unknown, |(entries, index)| CallResult::Read { index: *index, digest: digest_of(entries) });
+        let ended =
+            seen.as_ref().map_or(CallResult::Unknown, |(entries, index)| CallResult::Read { index: *index, digest: digest_of(entries) });
         self.world.history().end(number, ended);
         seen.map(|(entries, _)| entries)
     }

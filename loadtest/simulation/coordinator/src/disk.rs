@@ -10,7 +10,7 @@
 
 use crate::events::SimEvent;
 use crate::{executor, world};
-use picket_coordinator::disk::{Disk, SyncMode, OpenMode, OpenFile};
+use picket_coordinator::disk::{Disk, OpenFile, OpenMode, SyncMode};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;

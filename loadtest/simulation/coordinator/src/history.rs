@@ -1,8 +1,8 @@
 //! The record of a run: the log as the nodes applied it, and every call with its answer.
 
+use crate::events::{EventCounts, SimEvent};
 use crate::executor;
 use crate::finding::{Finding, Kind};
-use crate::events::{EventCounts, SimEvent};
 use openraft::EntryPayload;
 use picket_coordinator::raft::machine::addresses_of;
 use picket_coordinator::raft::{Effect, Entry};
@@ -192,10 +192,16 @@ impl History {
         if let Some(known) = self.log.get(&index) {
             if known.term != term || known.attributed != attributed || known.members != members {
                 let what = difference(&format!("{}:{:?}", known.term, known.attributed), &format!("{term}:{attributed:?}"));
-                self.add_finding(Kind::Replicas, format!("entry {index} on node {node} differs from that on the first node to apply it: {what}"));
+                self.add_finding(
+                    Kind::Replicas,
+                    format!("entry {index} on node {node} differs from that on the first node to apply it: {what}"),
+                );
             } else if known.reply != reply {
                 let what = difference(&format!("{:?}", known.reply), &format!("{reply:?}"));
-                self.add_finding(Kind::Replicas, format!("entry {index}: the reply of node {node} differs from that of the first node to apply it: {what}"));
+                self.add_finding(
+                    Kind::Replicas,
+                    format!("entry {index}: the reply of node {node} differs from that of the first node to apply it: {what}"),
+                );
             }
         } else {
             if let Some((attributed, _)) = &attributed {
@@ -211,7 +217,10 @@ impl History {
             let digest = digest_of(state);
             let known = *self.states.entry(index).or_insert(digest);
             if known != digest {
-                self.add_finding(Kind::Replicas, format!("after entry {index}, the state of node {node} differs from that of the first node to apply it"));
+                self.add_finding(
+                    Kind::Replicas,
+                    format!("after entry {index}, the state of node {node} differs from that of the first node to apply it"),
+                );
             }
         }
     }
@@ -245,8 +254,10 @@ impl History {
             let digest = digest_of(&change.entry);
             let known = *self.watched.entry(change.revision).or_insert(digest);
             if change.revision != expected || known != digest {
-                let detail =
-                    format!("a watch after {revision} returned a wrong entry or revision: got revision {}, expected {expected}", change.revision);
+                let detail = format!(
+                    "a watch after {revision} returned a wrong entry or revision: got revision {}, expected {expected}",
+                    change.revision
+                );
                 self.add_finding(Kind::Linearizability, detail);
             }
         }

@@ -10,9 +10,9 @@ mod campaign;
 mod checks;
 pub mod client;
 mod disk;
+mod events;
 pub mod executor;
 mod finding;
-mod events;
 pub mod history;
 mod host;
 #[cfg(test)]
@@ -26,8 +26,8 @@ mod trace;
 pub mod world;
 
 pub use campaign::{Summary, run_all, run_seeds};
-pub use finding::{Finding, Kind};
 pub use events::{EventCounts, SimEvent};
+pub use finding::{Finding, Kind};
 pub use options::Options;
-pub use run::{Workload, Outcome, run_seed, run_seed_with};
+pub use run::{Outcome, Workload, run_seed, run_seed_with};
 pub use world::World;

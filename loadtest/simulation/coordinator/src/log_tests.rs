@@ -1,6 +1,6 @@
 //! Tests of the log on a failing disk.
 
-use crate::disk::{MachineDisk, DiskBehavior};
+use crate::disk::{DiskBehavior, MachineDisk};
 use crate::executor;
 use crate::host::{DiskLog, SimConfig};
 use openraft::RaftLogReader as _;
@@ -42,7 +42,12 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
             let machine_disk = MachineDisk::new(1, 3);
             let mut log = open(&machine_disk).await.unwrap();
             log.blocking_append(entries(0..3)).await.unwrap();
-            machine_disk.set_behavior(DiskBehavior { fail_next_sync: sync_fails, sync_us_min: 5_000, sync_us_max: 5_000, ..DiskBehavior::HEALTHY });
+            machine_disk.set_behavior(DiskBehavior {
+                fail_next_sync: sync_fails,
+                sync_us_min: 5_000,
+                sync_us_max: 5_000,
+                ..DiskBehavior::HEALTHY
+            });
             let (appended, mut dying) = (executor::elapsed_ms(), log.clone());
             executor::spawn_for(executor::WORLD, async move { drop(dying.blocking_append(entries(3..5)).await) });
             // If the sync does not fail, the process must die before it completes.

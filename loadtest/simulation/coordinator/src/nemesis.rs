@@ -1,8 +1,8 @@
 //! Injects faults, chosen by the seed, and heals all of them at the end.
 
 use crate::disk::DiskBehavior;
-use crate::executor::{self, WORLD};
 use crate::events::SimEvent;
+use crate::executor::{self, WORLD};
 use crate::network::Conditions;
 use crate::world::{self, World};
 use openraft::BasicNode;
@@ -186,7 +186,9 @@ async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
         FaultKind::KillProcess => world.kill(id, false),
         FaultKind::PowerFailure => world.kill(id, true),
         FaultKind::KillLeader => world.kill(world.leader().unwrap_or(id), rng.random_bool(0.7)),
-        FaultKind::Fuse => degrade_disk(world, id, DiskBehavior { power_fails_after: Some(rng.random_range(0..40)), ..DiskBehavior::HEALTHY }, lasts_ms),
+        FaultKind::Fuse => {
+            degrade_disk(world, id, DiskBehavior { power_fails_after: Some(rng.random_range(0..40)), ..DiskBehavior::HEALTHY }, lasts_ms)
+        }
         FaultKind::Blackout => ids.iter().for_each(|id| world.kill(*id, true)),
         FaultKind::SlowDisk => {
             let sync_us_max = rng.random_range(5_000..600_000);

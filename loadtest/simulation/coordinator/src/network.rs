@@ -1,8 +1,8 @@
 //! A simulated network that loses, delays, duplicates and reorders messages, and cuts links
 //! in one or both directions.
 
-use crate::executor::{self, WORLD};
 use crate::events::SimEvent;
+use crate::executor::{self, WORLD};
 use crate::host::{Node, SimConfig};
 use crate::world::World;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -255,7 +255,8 @@ impl PeerCalls for SimPeers {
     }
 
     async fn forward(&self, leader: u64, command: &ForwardedCommand, timeout: Duration) -> Result<Answer, Problem> {
-        let handle = |node: Arc<Node>, command: ForwardedCommand| async move { writes::propose(&node, command.principal, command.encoded).await };
+        let handle =
+            |node: Arc<Node>, command: ForwardedCommand| async move { writes::propose(&node, command.principal, command.encoded).await };
         let answer = call(&self.world, self.me, leader, "forward", command.clone(), timeout, handle).await;
         answer.unwrap_or_else(|e| Err(Problem::unavailable("submit", e.to_string())))
     }

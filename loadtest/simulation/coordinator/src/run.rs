@@ -1,9 +1,9 @@
 //! Runs one seed and checks the result.
 
 use crate::client::Client;
+use crate::events::EventCounts;
 use crate::executor::{self, Stuck};
 use crate::finding::{Finding, Kind};
-use crate::events::EventCounts;
 use crate::history::History;
 use crate::options::Options;
 use crate::world::World;

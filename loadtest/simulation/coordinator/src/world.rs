@@ -2,8 +2,8 @@
 
 use crate::actors::fleet::Fleet;
 use crate::disk::MachineDisk;
-use crate::executor::{self, Owner, WORLD};
 use crate::events::SimEvent;
+use crate::executor::{self, Owner, WORLD};
 use crate::history::History;
 use crate::host::{DiskLog, Machine, Node};
 use crate::network::{Network, SimPeers};
@@ -237,7 +237,13 @@ impl World {
     }
 
     /// Does the same as `picket_coordinator::serve_on`, without sockets.
-    async fn serve(self: &Arc<Self>, id: u64, disk: crate::disk::SimDisk, offset: Arc<AtomicI64>, incarnation: u64) -> Result<(), StartError> {
+    async fn serve(
+        self: &Arc<Self>,
+        id: u64,
+        disk: crate::disk::SimDisk,
+        offset: Arc<AtomicI64>,
+        incarnation: u64,
+    ) -> Result<(), StartError> {
         let dir = Path::new("/data");
         let log = DiskLog::open_on(disk.clone(), dir, self.options.segment_bytes).await?;
         let machine = Machine::open_on(disk, dir, self.options.settings.clone()).await?;

@@ -5,8 +5,8 @@
 use crate::site::{Machine, Site, Write};
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::actors::fleet::LandedWrite;
-use picket_coordinator_simulation::history::{CallRequest, Call, History};
-use picket_coordinator_simulation::{Finding, SimEvent, Kind, Options};
+use picket_coordinator_simulation::history::{Call, CallRequest, History};
+use picket_coordinator_simulation::{Finding, Kind, Options, SimEvent};
 use picket_core::action::{Remediation, Reversibility};
 use picket_core::audit::{AuditRecord, verify};
 use picket_core::coordination::{Attributed, Command, LedgerEntry};
@@ -96,7 +96,8 @@ fn collides(state: &State, attributed: &Attributed) -> bool {
 fn observation_time(state: &State, attributed: &Attributed, history: &History, landed: &[LandedWrite]) -> Option<(EntryId, u64)> {
     let Command::Grade { entry, outcome: Outcome::Recovered { .. }, .. } = &attributed.request.command else { return None };
     state.entry(entry).filter(|e| e.state == EntryState::Observing)?;
-    let is_it = |call: &&Call| matches!(&call.asked, CallRequest::Submit { request_id, .. } if *request_id == attributed.request.request_id);
+    let is_it =
+        |call: &&Call| matches!(&call.asked, CallRequest::Submit { request_id, .. } if *request_id == attributed.request.request_id);
     let graded_ms = history.calls.iter().find(is_it)?.began_ms;
     let landed_ms = landed.iter().find(|write| write.entry == *entry)?.at_ms;
     Some((entry.clone(), graded_ms.saturating_sub(landed_ms)))
@@ -144,7 +145,8 @@ fn check_writes(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord]
         let of_claim = intents.clone().find(|r| Some(&r.hash) == hash);
         let on_record = of_claim.and_then(|r| r.entry.detail["version"].as_str());
         if on_record != Some(write.on_version.as_str()) {
-            let detail = format!("{} was written on version `{}`, but the audit record of its claim has {on_record:?}", entry.id, write.on_version);
+            let detail =
+                format!("{} was written on version `{}`, but the audit record of its claim has {on_record:?}", entry.id, write.on_version);
             found.push(broken(Invariant::I8, detail));
         }
     }
@@ -195,9 +197,8 @@ fn check_regression(entry: &LedgerEntry, ledger: &BTreeMap<EntryId, LedgerEntry>
     // A person's final decision is accepted.
     let answered = has_child || matches!(entry.state, S::Undoing | S::Inconclusive | S::UndoFailed | S::Indeterminate);
     let by_person = !reversible && matches!(entry.state, S::Settled | S::Failed | S::RolledBack);
-    (entry.parent.is_none() && !answered && !by_person).then(|| {
-        broken(Invariant::I10, format!("{} regressed and is {:?}: it was neither undone nor escalated", entry.id, entry.state))
-    })
+    (entry.parent.is_none() && !answered && !by_person)
+        .then(|| broken(Invariant::I10, format!("{} regressed and is {:?}: it was neither undone nor escalated", entry.id, entry.state)))
 }
 
 /// Checks that every entry has ended, waits for a person, or is within its deadline.

@@ -5,7 +5,7 @@ use crate::planted::{self, Fault};
 use crate::site::Site;
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::client::{Client, NoAnswer};
-use picket_coordinator_simulation::{SimEvent, Kind, World};
+use picket_coordinator_simulation::{Kind, SimEvent, World};
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage};
 use picket_core::ids::RequestId;
 use picket_core::invariants::Invariant;

@@ -8,7 +8,7 @@ use picket_core::audit::{AuditEntry, AuditRecord, genesis};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
-use picket_core::ports::{AuditLog, TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{AuditLog, PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;

@@ -1,6 +1,6 @@
 //! Faulty diagnosis engines: the built-in engine with models that return false answers, and an engine that fabricates diagnoses.
 
-use picket_coordinator_simulation::{SimEvent, Kind, World};
+use picket_coordinator_simulation::{Kind, SimEvent, World};
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{Candidate, Diagnosis, Verdict};
@@ -147,7 +147,12 @@ impl DiagnosticEngine for Engine {
                 let with_models = advised.diagnose(incident, context).await?;
                 let built_in = alone.diagnose(incident, context).await?;
                 if proposed_action(&with_models).is_some() && proposed_action(&with_models) != proposed_action(&built_in) {
-                    let detail = format!("the models produced {:?} instead of {:?} for {}", proposed_action(&with_models), proposed_action(&built_in), incident.id);
+                    let detail = format!(
+                        "the models produced {:?} instead of {:?} for {}",
+                        proposed_action(&with_models),
+                        proposed_action(&built_in),
+                        incident.id
+                    );
                     world.history().add_finding(Kind::Invariant(Invariant::I12), detail);
                 }
                 Ok(with_models)

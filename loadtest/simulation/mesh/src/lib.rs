@@ -7,24 +7,24 @@
 //! be late, duplicated or lost, and any role may die at any point. The checks examine the writes
 //! that landed in the cluster, and the log.
 
-mod workload;
 mod checks;
 mod coordinator;
 mod executor;
-mod foreign;
 mod fabricating;
+mod foreign;
 pub mod planted;
 mod rogue;
 mod roles;
 mod site;
 mod telemetry;
 mod transport;
+mod workload;
 
-use workload::Mesh;
-use picket_coordinator_simulation::{SimEvent, Options, Outcome, Summary, run_all, run_seed_with};
+use picket_coordinator_simulation::{Options, Outcome, SimEvent, Summary, run_all, run_seed_with};
 use picket_core::limits::LimitRules;
 use picket_state_machine::Settings;
 use std::sync::Arc;
+use workload::Mesh;
 
 #[must_use]
 pub fn run_seed(seed: u64, keep_trace: bool) -> Outcome {

@@ -60,7 +60,8 @@ async fn propose(client: &mut Client, kind: AgentKind, services: &[ServiceId], n
         _ => status.now,
     };
     let again = last.take().filter(|_| client.rng.random_bool(0.5));
-    let action = again.unwrap_or_else(|| Action { remediation: random_remediation(&mut client.rng, &services[at]), service: services[at].clone() });
+    let action =
+        again.unwrap_or_else(|| Action { remediation: random_remediation(&mut client.rng, &services[at]), service: services[at].clone() });
     *last = Some(action.clone());
     let proposal = Box::new(random_proposal(client, kind, action, number, echo));
     client.submit(Command::Propose { proposal }).await;

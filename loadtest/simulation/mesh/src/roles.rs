@@ -8,6 +8,10 @@ use crate::site::Site;
 use crate::transport::{Credentials, SimTransport};
 use picket_adapters::in_memory::InMemoryOuterLock;
 use picket_adapters::journal::FileJournal;
+use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
+use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, World, executor};
 use picket_core::ids::{AgentKind, Principal};
@@ -18,10 +22,6 @@ use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_diagnosis::model::{AdvisedEngine, Caps, Panel, Price};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings as EngineSettings};
 use picket_kubernetes::{ApiObjects, Reader};
-use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
-use picket_agent_runtime::EarlyPolicy;
-use picket_cluster_control::observer::{Observer, ObserverSettings};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::future::Future;
@@ -138,8 +138,10 @@ impl RoleContext {
         let salt = (number << 48) ^ (incarnation << 32) ^ 0x6f;
         let name = format!("observer{number}-{incarnation}");
         let client = self.client(Principal::Observer(self.site.name.clone()), &name, salt);
-        let reader =
-            Reader::new(self.site.name.clone(), ApiObjects::with_transport(SimTransport::new(&self.world, &self.site, Credentials::Read, self.seed ^ salt)));
+        let reader = Reader::new(
+            self.site.name.clone(),
+            ApiObjects::with_transport(SimTransport::new(&self.world, &self.site, Credentials::Read, self.seed ^ salt)),
+        );
         let settings = ObserverSettings {
             cluster: self.site.name.clone(),
             name: name.clone(),

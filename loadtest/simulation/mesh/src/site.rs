@@ -44,6 +44,8 @@ pub struct Site {
     /// True if the observer has the RBAC roles of an older release and cannot list what
     /// the cluster depends on.
     pub old_roles: bool,
+    /// Half of the actions' writes arrive after their deadline. At the usual rate, few seeds have a write that arrives after its proof.
+    pub slow_actions: bool,
     pub sim: Arc<Mutex<SimCluster>>,
     pub bus: InMemoryBus,
     pub machines: Vec<Machine>,
@@ -67,6 +69,7 @@ impl Site {
         Self {
             name,
             old_roles: seed % 8 == 5,
+            slow_actions: seed.is_multiple_of(4),
             sim: Arc::new(Mutex::new(sim)),
             bus: InMemoryBus::default(),
             machines: (0..machines).map(machine).collect(),

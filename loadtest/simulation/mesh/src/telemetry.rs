@@ -1,12 +1,12 @@
 //! Advances the simulated cluster and publishes its telemetry, sometimes late, twice or not at all.
 
 use crate::site::Site;
-use picket_otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_traces};
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, World, executor};
 use picket_core::action::Digest;
 use picket_core::ports::Bus as _;
 use picket_core::signal::SignalBatch;
+use picket_otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_traces};
 use rand::RngExt as _;
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{Method, Request};
 use picket_coordinator_simulation::actors::fleet::LandedWrite;
 use picket_coordinator_simulation::executor::{self, WORLD};
-use picket_coordinator_simulation::{SimEvent, Kind, World};
+use picket_coordinator_simulation::{Kind, SimEvent, World};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::outcome::ObjectRef;
@@ -158,7 +158,9 @@ impl SimTransport {
         self.check_token(&mut body);
         // The body may have another length now.
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
-        let late = self.draw_fault(0.08, SimEvent::WriteLate);
+        let is_action = body["metadata"]["annotations"][ACTION_ID].is_string();
+        let late_share = if is_action && self.site.slow_actions { 0.5 } else { 0.08 };
+        let late = self.draw_fault(late_share, SimEvent::WriteLate);
         let delay_ms = self.draw(|rng| if late { rng.random_range(CALL_MS..9_000) } else { rng.random_range(1..80) });
         let lost = self.draw_fault(0.08, SimEvent::AnswerLost);
         let (sender, answer) = oneshot::channel();

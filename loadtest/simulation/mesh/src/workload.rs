@@ -6,7 +6,7 @@ use crate::{checks, foreign, rogue, telemetry};
 use picket_coordinator_simulation::actors::{leaseholder, operator};
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::history::History;
-use picket_coordinator_simulation::{Workload, SimEvent, Kind, World};
+use picket_coordinator_simulation::{Kind, SimEvent, Workload, World};
 use picket_core::ids::{AgentKind, Principal};
 use picket_diagnosis::{Retriever, shipped};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -50,7 +50,9 @@ impl Workload for Mesh {
         let fabricates = move |kind: AgentKind| seed % 3 == 1 || (seed % 3 == 2 && kind != AgentKind::Sre);
         for kind in AgentKind::ALL {
             let context = context.clone();
-            world.spawn_caller(supervise(world.clone(), seed ^ (kind as u64), move |incarnation| context.clone().agent(kind, fabricates(kind), incarnation)));
+            world.spawn_caller(supervise(world.clone(), seed ^ (kind as u64), move |incarnation| {
+                context.clone().agent(kind, fabricates(kind), incarnation)
+            }));
             let name = format!("rogue-{kind}");
             world.spawn_caller(rogue::agent(client(Principal::Agent(kind), &name), site.clone(), kind, seed));
         }
@@ -60,7 +62,9 @@ impl Workload for Mesh {
         }
         for n in 0..MACHINES {
             let of = context.clone();
-            world.spawn_caller(supervise(world.clone(), seed ^ ((n as u64 + 1) << 16), move |incarnation| of.clone().actuator(n, incarnation)));
+            world.spawn_caller(supervise(world.clone(), seed ^ ((n as u64 + 1) << 16), move |incarnation| {
+                of.clone().actuator(n, incarnation)
+            }));
         }
         world.history().count_event(SimEvent::RoleDoubled);
         world.spawn_caller(operator::run(client(Principal::Human("kim".into()), "kim")));

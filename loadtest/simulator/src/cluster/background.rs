@@ -118,8 +118,10 @@ impl SimCluster {
     pub(super) fn set_up_background(&mut self) {
         let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": self.now.to_rfc3339()}]);
         for node in NODES {
-            self.create_object(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node, "labels": {}, "annotations": {}}, "spec": {},
-                "status": {"conditions": ready}}));
+            self.create_object(
+                json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node, "labels": {}, "annotations": {}}, "spec": {},
+                "status": {"conditions": ready}}),
+            );
         }
         let (namespace, name) = AGENT;
         let nodes = NODES.len();

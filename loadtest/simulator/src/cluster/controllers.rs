@@ -1,12 +1,12 @@
 //! Simulates the controllers of a Kubernetes cluster for rollouts, containers, volumes, certificates and network policies.
 
-use picket_core::quantity;
 use super::pod::{Phase, Pod, PodEffect};
 use super::{LogLine, SimCluster};
 use crate::objects::{self, DeploymentView, POD_TEMPLATE_HASH, REVISION};
 use crate::store::ObjectKey;
 use crate::topology::{Controller, NODES};
 use base64::Engine as _;
+use picket_core::quantity;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
 use serde_json::{Value, json};
@@ -411,8 +411,7 @@ impl SimCluster {
             return;
         }
         let key = objects::claim_key(&self.services[at].spec);
-        let Some(wanted) = self.store.get(&key).and_then(|claim| quantity::of(&claim["spec"]["resources"]["requests"]["storage"]))
-        else {
+        let Some(wanted) = self.store.get(&key).and_then(|claim| quantity::of(&claim["spec"]["resources"]["requests"]["storage"])) else {
             return;
         };
         let (now, wait, late) = (self.now, self.resize_delay_ms(at, wanted), self.remedy_delay_ms(at));

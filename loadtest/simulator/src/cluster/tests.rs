@@ -127,7 +127,12 @@ fn healthy_cluster_meets_service_levels() {
     for second in 1..=600 {
         advance_to(&mut cluster, second);
         for at in 0..cluster.services.len() {
-            assert!(!cluster.violates_service_level(at), "{} at {second} s: {:?}", cluster.services[at].spec.name, cluster.services[at].traffic);
+            assert!(
+                !cluster.violates_service_level(at),
+                "{} at {second} s: {:?}",
+                cluster.services[at].spec.name,
+                cluster.services[at].traffic
+            );
         }
     }
     assert_eq!(

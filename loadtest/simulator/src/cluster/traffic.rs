@@ -1,7 +1,7 @@
 //! Simulates load and queueing. Requests follow the call graph, and the latency and errors of called services affect their callers.
 
 use super::SimCluster;
-use super::service::{ServiceEffect, Traffic, DEFAULT_ERROR_MESSAGE};
+use super::service::{DEFAULT_ERROR_MESSAGE, ServiceEffect, Traffic};
 use crate::cluster::pod::PodEffect;
 use crate::topology::Program;
 use picket_core::time::Timestamp;

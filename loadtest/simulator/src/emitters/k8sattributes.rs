@@ -9,7 +9,12 @@ use opentelemetry_proto::tonic::common::v1::KeyValue;
 
 impl Sender<'_> {
     /// Adds the attributes of a pod. `container` is the container that the signal names.
-    pub(super) fn add_pod_attributes(&self, attributes: &mut Vec<KeyValue>, pod: &MeasuredPod<'_>, container: Option<&MeasuredContainer<'_>>) {
+    pub(super) fn add_pod_attributes(
+        &self,
+        attributes: &mut Vec<KeyValue>,
+        pod: &MeasuredPod<'_>,
+        container: Option<&MeasuredContainer<'_>>,
+    ) {
         if !self.k8sattributes {
             return;
         }

@@ -67,8 +67,11 @@ impl Sender<'_> {
 
 fn span(sample: Sample, span_fields: SpanFields) -> otlp::Span {
     let end_ns = if span_fields.kind == SpanKind::Producer { sample.start_ns + QUEUED_NS } else { sample.end_ns };
-    let code =
-        if sample.failed && span_fields.kind != SpanKind::Producer { otlp::status::StatusCode::Error } else { otlp::status::StatusCode::Unset };
+    let code = if sample.failed && span_fields.kind != SpanKind::Producer {
+        otlp::status::StatusCode::Error
+    } else {
+        otlp::status::StatusCode::Unset
+    };
     otlp::Span {
         trace_id: sample.trace_id,
         span_id: sample.span_id,

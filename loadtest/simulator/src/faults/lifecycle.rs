@@ -361,7 +361,10 @@ impl SimCluster {
 
     pub(crate) fn refuses_first_certificate(&self, at: usize) -> bool {
         self.faults.iter().any(|f| {
-            f.at == at && f.state == FaultState::Active && f.plan.kind == FaultKind::CertificateExpiring && f.plan.luck == RemedyOutcome::Fails
+            f.at == at
+                && f.state == FaultState::Active
+                && f.plan.kind == FaultKind::CertificateExpiring
+                && f.plan.luck == RemedyOutcome::Fails
         })
     }
 }

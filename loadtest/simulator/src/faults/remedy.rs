@@ -160,7 +160,8 @@ impl SimCluster {
         let unchanged =
             self.services[fault.at].deployment.as_ref().is_some_and(|d| fault.bad_image.is_empty() || d.image == fault.bad_image);
         // A release replaces the pods by itself; only pods newer than the release's own rollout were restarted.
-        let wrong = fault.bad_image.is_empty() || self.services[fault.at].pods.iter().all(|p| p.created_at > fault.started_at.plus_ms(30_000));
+        let wrong =
+            fault.bad_image.is_empty() || self.services[fault.at].pods.iter().all(|p| p.created_at > fault.started_at.plus_ms(30_000));
         if hideable && fault.plan.wrong_hides_s > 0.0 && fault.hidden_until.is_none() && unchanged && wrong && restarted() {
             let until = self.now.plus_ms((fault.plan.wrong_hides_s * 1000.0) as i64);
             self.faults[index].hidden_until = Some(until);
@@ -171,7 +172,8 @@ impl SimCluster {
         let service = &self.services[fault.at];
         let out = service.pods.iter().all(|p| p.image == fault.bad_image);
         let warm = || service.pods.iter().all(|p| p.ready() && self.now.since_ms(p.serving_since) > self.parameters.warm_after_s * 1000);
-        let undone = service.deployment.as_ref().is_some_and(|d| d.image != fault.bad_image) && self.now.since_ms(fault.started_at) > 10_000;
+        let undone =
+            service.deployment.as_ref().is_some_and(|d| d.image != fault.bad_image) && self.now.since_ms(fault.started_at) > 10_000;
         (out && warm()) || undone
     }
 }

@@ -102,10 +102,9 @@ impl Role {
     pub fn is_allowed(self, verb: &str, group: &str, resource: &str) -> bool {
         let contains = |listed: &[String], is: &str| listed.iter().any(|one| one == is);
         self == Self::Admin
-            || ROLES
-                .iter()
-                .filter(|granted| granted.user == self.user())
-                .any(|UserRule { rule, .. }| contains(&rule.verbs, verb) && contains(&rule.api_groups, group) && contains(&rule.resources, resource))
+            || ROLES.iter().filter(|granted| granted.user == self.user()).any(|UserRule { rule, .. }| {
+                contains(&rule.verbs, verb) && contains(&rule.api_groups, group) && contains(&rule.resources, resource)
+            })
     }
 
     /// Answers a SelfSubjectAccessReview.

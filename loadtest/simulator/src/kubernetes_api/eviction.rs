@@ -29,7 +29,10 @@ pub(super) fn check(store: &ObjectStore, place: &ResourcePath, pod: &Value) -> R
 
 pub(super) fn evict(store: &mut ObjectStore, place: &ResourcePath) -> Result<(), Status> {
     let (namespace, name) = (place.namespace.as_deref().unwrap_or_default(), place.name.as_deref().unwrap_or_default());
-    store.delete(&ObjectKey::new("v1", "Pod", namespace, name), None).map(drop).map_err(|error| Status::from_store_error(place.resource, error))
+    store
+        .delete(&ObjectKey::new("v1", "Pod", namespace, name), None)
+        .map(drop)
+        .map_err(|error| Status::from_store_error(place.resource, error))
 }
 
 fn selects(budget: &Value, pod: &Value) -> bool {

@@ -8,6 +8,7 @@ mod access;
 mod admission;
 mod discovery;
 mod eviction;
+mod faults;
 mod ownership;
 mod page;
 mod patch;
@@ -16,7 +17,6 @@ mod scale;
 mod selector;
 mod server;
 mod status;
-mod faults;
 mod validation;
 mod watch;
 

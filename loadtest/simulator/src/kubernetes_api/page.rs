@@ -1,6 +1,6 @@
 //! Serves paginated lists.
 
-use super::resource::{ResourcePath, Resource};
+use super::resource::{Resource, ResourcePath};
 use super::selector::Selector;
 use super::server::{Parameters, selector};
 use super::status::Status;

@@ -1,12 +1,12 @@
 //! Routes and handles API requests.
 
 use super::access::{Credentials, Role};
+use super::faults::ApiFaults;
 use super::ownership::{self, Operation, Writer};
 use super::patch::{self, PatchError};
 use super::resource::{ResourcePath, Subresource};
 use super::selector::Selector;
 use super::status::{Status, details};
-use super::faults::ApiFaults;
 use super::{admission, discovery, eviction, page, scale, validation, watch};
 use crate::SimCluster;
 use crate::store::{ObjectKey, ObjectStore};

@@ -1,6 +1,6 @@
 //! Builds the `Status` objects with which a Kubernetes API server reports errors.
 
-use super::resource::{ResourcePath, Resource};
+use super::resource::{Resource, ResourcePath};
 use crate::store::StoreError;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};

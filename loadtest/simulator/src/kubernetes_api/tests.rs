@@ -266,7 +266,11 @@ async fn fence_rejects_lower_tokens() {
 #[tokio::test]
 async fn admin_may_lower_but_not_raise_deployment_token() {
     let fixture = fixture();
-    assert_eq!(fixture.request("admin", "PATCH", CART, MERGE, &fenced("9000000000000000000", json!({}))).await.0, 422, "nor set the first one");
+    assert_eq!(
+        fixture.request("admin", "PATCH", CART, MERGE, &fenced("9000000000000000000", json!({}))).await.0,
+        422,
+        "nor set the first one"
+    );
     let without = json!([{"op": "remove", "path": "/metadata/annotations/picket.dev~1fencing-token"}]);
     let namespace = "/api/v1/namespaces/lab";
     for (path, content_type, change, code) in [

@@ -1,9 +1,9 @@
 //! Validates the kinds of objects that Picket changes. A wrong type gives 400, and a wrong value gives 422.
 
-use picket_core::quantity;
 use super::resource::Resource;
 use super::status::Status;
 use crate::store::{ObjectKey, ObjectStore};
+use picket_core::quantity;
 use serde_json::Value;
 
 /// Maximum total size of an object's annotation keys and values.

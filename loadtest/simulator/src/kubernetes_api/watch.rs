@@ -121,7 +121,8 @@ impl Watch {
             return;
         }
         self.bookmark_at = Some(next_bookmark(self.ends_at));
-        let last_version = json!({"kind": self.kind, "apiVersion": self.api_version, "metadata": {"resourceVersion": self.last_version.to_string()}});
+        let last_version =
+            json!({"kind": self.kind, "apiVersion": self.api_version, "metadata": {"resourceVersion": self.last_version.to_string()}});
         self.lines.push_back(line("BOOKMARK", &last_version));
     }
 

@@ -1,9 +1,9 @@
 //! Findings of a runtime security sensor, in Falco's JSON.
 
-use picket_core::time::Timestamp;
 use crate::cluster::SimCluster;
 use crate::faults::FaultKind;
 use crate::faults::lifecycle::FaultState;
+use picket_core::time::Timestamp;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 

@@ -11,7 +11,7 @@ use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiTokens, router_with_admin};
 use picket_loadtest::parameters::SimParameters;
-use requests::{TestRequest, NAMESPACE};
+use requests::{NAMESPACE, TestRequest};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};

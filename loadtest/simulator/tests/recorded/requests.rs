@@ -93,7 +93,13 @@ pub fn all() -> Vec<TestRequest> {
         let (collection, object) = (format!("{apps}/{plural}"), format!("{apps}/{plural}/cart"));
         all.extend([
             TestRequest::new("create a workload", "POST", &collection, JSON, workload(kind, "cart")),
-            TestRequest::new("annotate it", "PATCH", &format!("{object}?dryRun=All"), MERGE, json!({"metadata": {"annotations": {"note": "x"}}})),
+            TestRequest::new(
+                "annotate it",
+                "PATCH",
+                &format!("{object}?dryRun=All"),
+                MERGE,
+                json!({"metadata": {"annotations": {"note": "x"}}}),
+            ),
             TestRequest::new("label it", "PATCH", &format!("{object}?dryRun=All"), MERGE, json!({"metadata": {"labels": {"note": "x"}}})),
             TestRequest::new(
                 "change its template",

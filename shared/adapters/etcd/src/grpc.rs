@@ -1,8 +1,11 @@
 //! Calls etcd with the `etcd-client` crate, for servers whose JSON gateway is off.
 
 use super::request::{CallError, HolderKey, Owner, Request, Response};
+use etcd_client::{
+    Certificate, Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, Identity, LeaseGrantOptions, PutOptions, SortOrder,
+    SortTarget, TlsOptions, Txn, TxnOp,
+};
 use picket_adapters::outer_lock::Access;
-use etcd_client::{Certificate, Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, Identity, LeaseGrantOptions, PutOptions, SortOrder, SortTarget, TlsOptions, Txn, TxnOp};
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -70,7 +73,9 @@ impl GrpcClient {
 fn call_error(endpoint: &str, error: Error) -> CallError {
     match error {
         // tonic also reports transport errors as a status, but only those have a source.
-        Error::GRpcStatus(status) if status.source().is_none() => CallError::Status { code: status.code() as i64, message: status.message().to_owned() },
+        Error::GRpcStatus(status) if status.source().is_none() => {
+            CallError::Status { code: status.code() as i64, message: status.message().to_owned() }
+        }
         other => CallError::NoResponse(format!("{endpoint}: {other}")),
     }
 }
@@ -81,7 +86,11 @@ async fn send(client: &mut Client, key: &HolderKey<'_>, request: Request) -> Res
         Request::ReadOwner => {
             let oldest = GetOptions::new().with_range(key.range_end()).with_sort(SortTarget::Create, SortOrder::Ascend).with_limit(1);
             let found = client.get(key.prefix.clone(), Some(oldest)).await?;
-            response.owner = found.kvs().first().map(|pair| Owner { key: pair.key().to_vec(), holder: pair.value().to_vec(), create_revision: pair.create_revision() });
+            response.owner = found.kvs().first().map(|pair| Owner {
+                key: pair.key().to_vec(),
+                holder: pair.value().to_vec(),
+                create_revision: pair.create_revision(),
+            });
         }
         Request::GrantLease { ttl_s } => {
             let options = LeaseGrantOptions::new().with_id(key.lease);

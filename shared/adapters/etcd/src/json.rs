@@ -1,9 +1,9 @@
 //! Calls etcd's v3 API through its JSON gateway.
 
 use super::request::{CallError, HolderKey, Owner, Request, Response};
-use picket_adapters::outer_lock::Access;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
+use picket_adapters::outer_lock::Access;
 use serde_json::{Value, json};
 use std::sync::{Mutex, PoisonError};
 
@@ -81,10 +81,13 @@ fn encode(key: &HolderKey<'_>, request: Request) -> (&'static str, Value) {
     let (prefix, end) = (BASE64.encode(&key.prefix), BASE64.encode(key.range_end()));
     let (lease, holder, key) = (key.lease.to_string(), BASE64.encode(key.holder), BASE64.encode(&key.key));
     match request {
-        Request::ReadOwner => ("/v3/kv/range", json!({
+        Request::ReadOwner => (
+            "/v3/kv/range",
+            json!({
                 "key": prefix, "range_end": end,
                 "limit": "1", "sort_order": "ASCEND", "sort_target": "CREATE",
-            })),
+            }),
+        ),
         Request::GrantLease { ttl_s } => ("/v3/lease/grant", json!({ "ID": lease, "TTL": ttl_s.to_string() })),
         Request::RenewLease => ("/v3/lease/keepalive", json!({ "ID": lease })),
         Request::RevokeLease => ("/v3/lease/revoke", json!({ "ID": lease })),
@@ -111,7 +114,11 @@ fn decode(response: &Value) -> Response {
     let number = |value: &Value| value.as_str().and_then(|text| text.parse().ok()).or_else(|| value.as_i64()).unwrap_or(0);
     let bytes = |value: &Value| value.as_str().and_then(|text| BASE64.decode(text).ok()).unwrap_or_default();
     Response {
-        owner: response["kvs"].get(0).map(|pair| Owner { key: bytes(&pair["key"]), holder: bytes(&pair["value"]), create_revision: number(&pair["create_revision"]) }),
+        owner: response["kvs"].get(0).map(|pair| Owner {
+            key: bytes(&pair["key"]),
+            holder: bytes(&pair["value"]),
+            create_revision: number(&pair["create_revision"]),
+        }),
         ttl_s: number(&response["TTL"]),
         revision: (response["succeeded"] == true).then(|| number(&response["header"]["revision"])),
     }

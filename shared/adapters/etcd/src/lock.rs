@@ -2,7 +2,7 @@
 
 use super::members::{EtcdError, Members};
 use super::request::{CallError, HolderKey, Request, Response, code};
-use picket_adapters::outer_lock::{Access, LockSettings, ExpiryTracker, scope_key, stopwatch};
+use picket_adapters::outer_lock::{Access, ExpiryTracker, LockSettings, scope_key, stopwatch};
 use picket_core::config::EtcdClient;
 use picket_core::ports::{OuterGrant, OuterLock, PortError, PortResult};
 use picket_core::scope::Scope;

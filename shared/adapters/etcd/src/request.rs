@@ -49,7 +49,9 @@ impl<'a> HolderKey<'a> {
 #[derive(Copy, Clone)]
 pub(super) enum Request {
     ReadOwner,
-    GrantLease { ttl_s: i64 },
+    GrantLease {
+        ttl_s: i64,
+    },
     RenewLease,
     RevokeLease,
     /// Creates the key if no key has its prefix.
@@ -99,7 +101,10 @@ impl CallError {
 
     /// Returns true if another member, or a retry, may succeed.
     pub fn is_temporary(&self) -> bool {
-        matches!(self, Self::NoResponse(_) | Self::Status { code: code::DEADLINE_EXCEEDED | code::RESOURCE_EXHAUSTED | code::UNAVAILABLE, .. })
+        matches!(
+            self,
+            Self::NoResponse(_) | Self::Status { code: code::DEADLINE_EXCEEDED | code::RESOURCE_EXHAUSTED | code::UNAVAILABLE, .. }
+        )
     }
 
     /// Tokens expire after some minutes, and when accounts change. etcd has no code for the second case.

@@ -1,13 +1,13 @@
 //! Tests the lock against Debian's etcd.
 
-use picket_core::config::EtcdClient;
 use super::EtcdLock;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD as BASE64;
 use picket_adapters::outer_lock::conformance::{LockFixture, outer_lock};
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
 use picket_adapters::outer_lock::test_pki::TestPki;
 use picket_adapters::outer_lock::{Access, LockSettings, scope_key};
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD as BASE64;
+use picket_core::config::EtcdClient;
 use picket_core::ports::{OuterLock as _, PortError};
 use picket_core::scope::Scope;
 use serde_json::{Value, json};
@@ -236,4 +236,13 @@ macro_rules! with_each_client {
     )*};
 }
 
-with_each_client!(conforms, revoking_lease_loses_lock, is_exclusive_with_native_etcd_locks, fails_over_to_next_member, times_out_on_unresponsive_server, reauthenticates_after_token_expires, presents_client_certificate, rejects_invalid_settings);
+with_each_client!(
+    conforms,
+    revoking_lease_loses_lock,
+    is_exclusive_with_native_etcd_locks,
+    fails_over_to_next_member,
+    times_out_on_unresponsive_server,
+    reauthenticates_after_token_expires,
+    presents_client_certificate,
+    rejects_invalid_settings
+);

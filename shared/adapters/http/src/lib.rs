@@ -46,7 +46,9 @@ impl Response {
     /// Reads at most `max_bytes` of the body.
     pub async fn read(mut source: reqwest::Response, max_bytes: usize) -> reqwest::Result<Self> {
         let mut response = Self { status: source.status().as_u16(), headers: std::mem::take(source.headers_mut()), ..Self::default() };
-        while !response.is_truncated && let Some(chunk) = source.chunk().await? {
+        while !response.is_truncated
+            && let Some(chunk) = source.chunk().await?
+        {
             let room = max_bytes - response.body.len();
             response.is_truncated = chunk.len() > room;
             response.body.extend_from_slice(&chunk[..chunk.len().min(room)]);

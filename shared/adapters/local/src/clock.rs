@@ -17,7 +17,9 @@ pub struct RunClock {
 
 /// An error from parsing a run clock.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a valid run clock: expected EVENT0_MS,REAL0_MS,SPEED with a speed above 0 (as `RunClock::to_env_string` writes it)")]
+#[error(
+    "`{text}` is not a valid run clock: expected EVENT0_MS,REAL0_MS,SPEED with a speed above 0 (as `RunClock::to_env_string` writes it)"
+)]
 pub struct ParseClockError {
     pub text: String,
 }

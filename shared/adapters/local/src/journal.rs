@@ -141,7 +141,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let scope = Scope::Namespace("east".into(), "shop".into());
         let service = ServiceId::new("east", "shop", "cart");
-        let before = TargetSnapshot { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::Value::Null };
+        let before =
+            TargetSnapshot { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::Value::Null };
         let work = Work::Do { action: Action { service, remediation: Remediation::RolloutRestart } };
         let entry = JournalEntry {
             claim: ClaimRequest {

@@ -21,7 +21,7 @@ const PAUSES: Pauses = Pauses { sent: Duration::from_millis(REPORT_EVERY_MS), fa
 
 /// Sets the metric for the component's last successful step. `at` is wall-clock time.
 pub fn measure(part: &Part, at: Timestamp) {
-    metrics::gauge!("picket_part_last_success_timestamp_seconds", "part" => part.to_string()).set(at.as_s());
+    metrics::gauge!("picket_part_last_success_timestamp_seconds", "part" => part.to_string()).set(at.0 as f64 / 1000.0);
 }
 
 /// Publishes reports on the bus. A newer report replaces one that is not yet sent.

@@ -8,7 +8,8 @@ pub(super) const VERSION: (&str, &str) = ("anthropic-version", "2023-06-01");
 const TOOL: &str = "answer";
 
 /// Name prefixes of models without structured outputs. The request forces them to call a tool whose input is the answer.
-const TOOL_CALL_MODELS: [&str; 6] = ["claude-2", "claude-3", "claude-instant", "claude-sonnet-4-0", "claude-sonnet-4-2025", "claude-opus-4-2025"];
+const TOOL_CALL_MODELS: [&str; 6] =
+    ["claude-2", "claude-3", "claude-instant", "claude-sonnet-4-0", "claude-sonnet-4-2025", "claude-opus-4-2025"];
 
 fn answers_by_tool(model: &str) -> bool {
     TOOL_CALL_MODELS.iter().any(|beginning| model.starts_with(beginning))

@@ -1,10 +1,10 @@
 //! Sends a request in the provider's format, retries with backoff and parses the response, all within one deadline.
 
 use super::key::ApiKey;
-use picket_core::retry::Backoff;
 use super::{anthropic, openai};
 use picket_core::config::ReasonerProvider;
 use picket_core::opinion::{ModelReply, ModelRequest, Unusable};
+use picket_core::retry::Backoff;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};

@@ -1,6 +1,6 @@
 //! Tests the client against an in-process server.
 
-use super::scripted::{ScriptedResponse, ScriptedServer, RecordedRequest, answer, completion, data_of, message, ok};
+use super::scripted::{RecordedRequest, ScriptedResponse, ScriptedServer, answer, completion, data_of, message, ok};
 use super::{ApiKey, HttpModel, ModelSettings, anthropic, openai};
 use picket_core::action::{Digest, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -10,7 +10,7 @@ use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
 use picket_core::opinion::{ModelReply, ModelRequest, Stance, Unusable, Usage};
-use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, ModelClient as _, Readings, PeakRatios};
+use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, ModelClient as _, PeakRatios, Readings};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_diagnosis::model::{AdvisedEngine, Caps, Panel, Price};
@@ -151,7 +151,9 @@ async fn permanent_errors_are_not_retried_or_echoed() {
         (307, json!({}), "status 307"),
     ] {
         let text = body.to_string();
-        let server = ScriptedServer::start(move |_, _| ScriptedResponse::Answer(status, vec![("location", "http://127.0.0.1:1/")], text.clone())).await;
+        let server =
+            ScriptedServer::start(move |_, _| ScriptedResponse::Answer(status, vec![("location", "http://127.0.0.1:1/")], text.clone()))
+                .await;
         let reply = call(&gpt(&server, LONG_TIMEOUT)).await;
         assert_eq!(reply.text, Err(Unusable::Rejected { why: expected.into() }));
         assert_eq!(server.seen().len(), 1, "{status}");
@@ -342,7 +344,11 @@ async fn two_models_agree_and_neither_is_sent_a_secret() {
 async fn unknown_cause_lowers_confidence() {
     let server = ScriptedServer::start(|seen, _| ok(&completion(&answer(seen, "unknown", "pricing", "none"), "stop"))).await;
     let (diagnosis, _) = diagnose_with(vec![gpt(&server, LONG_TIMEOUT)]).await;
-    assert!(diagnosis.confidence < built_in_diagnosis().confidence && diagnosis.opinions[0].stance == Stance::Unknown, "{}", diagnosis.sentence);
+    assert!(
+        diagnosis.confidence < built_in_diagnosis().confidence && diagnosis.opinions[0].stance == Stance::Unknown,
+        "{}",
+        diagnosis.sentence
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

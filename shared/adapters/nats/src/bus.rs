@@ -1,6 +1,5 @@
 //! Implements `Bus` on JetStream. Every call has a deadline, and the client reconnects automatically.
 
-use picket_core::retry::Backoff;
 use super::cursor::Cursor;
 use super::payload;
 use super::streams::StreamSettings;
@@ -12,10 +11,10 @@ use async_nats::jetstream::{Context, context::ContextBuilder};
 use async_nats::{ConnectOptions, HeaderMap};
 use picket_core::action::Digest;
 use picket_core::ports::{Bus, Delivery, PortError, PortResult, Subscription, TopicValue};
+use picket_core::retry::Backoff;
 use picket_core::signal::SignalBatch;
 use std::collections::HashMap;
 use std::future::Future;
-use std::hash::{BuildHasher, Hasher};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -112,7 +111,8 @@ impl Bus for JetStreamBus {
         let cursor = self.cursor(from)?;
         let mut cursor = cursor.lock().await;
         let wait = Duration::from_millis(wait_ms);
-        let pulled = with_timeout(CALL_TIMEOUT + wait, &format!("consumer {}", from.durable), cursor.pull(&self.telemetry, from, max, wait)).await;
+        let pulled =
+            with_timeout(CALL_TIMEOUT + wait, &format!("consumer {}", from.durable), cursor.pull(&self.telemetry, from, max, wait)).await;
         if pulled.is_err() {
             // It is unknown which messages were in flight, so the next pull restarts after the last acknowledged one.
             cursor.detach();
@@ -123,8 +123,12 @@ impl Bus for JetStreamBus {
     async fn acknowledge(&self, from: &Subscription, sequence: u64) -> PortResult<()> {
         let cursor = self.cursor(from)?;
         let mut cursor = cursor.lock().await;
-        let acknowledged =
-            with_timeout(CALL_TIMEOUT, &format!("acknowledging for {}", from.durable), cursor.acknowledge(&self.context.client(), sequence)).await;
+        let acknowledged = with_timeout(
+            CALL_TIMEOUT,
+            &format!("acknowledging for {}", from.durable),
+            cursor.acknowledge(&self.context.client(), sequence),
+        )
+        .await;
         if acknowledged.is_err() {
             cursor.detach();
         }

@@ -13,10 +13,7 @@ pub enum SpawnError {
     Missing,
     /// The server's files or process could not be created.
     #[error("nats-server in {dir}: {error}")]
-    Io {
-        dir: PathBuf,
-        error: std::io::Error,
-    },
+    Io { dir: PathBuf, error: std::io::Error },
     /// The server exited or did not listen in time.
     #[error("nats-server in {dir} did not start: {log}")]
     NotReady {

@@ -199,9 +199,9 @@ async fn connect_fails_without_server() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gateway_buffers_up_to_limit_during_outage() {
-    use picket_otlp::BusIngestor;
     use futures::FutureExt;
     use picket_core::ports::TelemetryIngestor;
+    use picket_otlp::BusIngestor;
     let (dir, mut server) = server().await;
     let bus = std::sync::Arc::new(connect(&server).await);
     let ingestor = BusIngestor::new(std::sync::Arc::clone(&bus), 2).with_publish_timeout(Duration::from_secs(60));

@@ -6,7 +6,6 @@ use super::logs::normalise_logs;
 use super::metrics::normalise_metrics;
 use super::rejections::{Reason, Rejections};
 use super::traces::normalise_traces;
-use picket_adapters::clock::RunClock;
 use axum::http::header::{AUTHORIZATION, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue};
 use base64::Engine as _;
@@ -16,6 +15,7 @@ use opentelemetry_proto::tonic::collector::metrics::v1::{
     ExportMetricsPartialSuccess, ExportMetricsServiceRequest, ExportMetricsServiceResponse,
 };
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse};
+use picket_adapters::clock::RunClock;
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{PortError, TelemetryIngestor};

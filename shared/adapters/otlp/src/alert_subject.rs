@@ -98,7 +98,9 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
         return of(kind, workload);
     }
     let is_target = is_about_objects(name);
-    if let Some(service) = SERVICES.iter().filter_map(|label| labels.shared(&[label])).map(strip_qualifiers).find(|s| is_target || !is_exporter(s)) {
+    if let Some(service) =
+        SERVICES.iter().filter_map(|label| labels.shared(&[label])).map(strip_qualifiers).find(|s| is_target || !is_exporter(s))
+    {
         return of("Deployment", service);
     }
     if let Some((host, namespace)) =

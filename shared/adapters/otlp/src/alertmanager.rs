@@ -1,7 +1,7 @@
 //! Parses the webhooks of Alertmanager (version 4) and Grafana (version 1), which have the same format.
 
 use super::alert_subject::alert_subject;
-use super::attributes::{sanitize, insert_text};
+use super::attributes::{insert_text, sanitize};
 use super::batches::Batches;
 use super::json::body_text;
 use super::logs::BODY_BYTES_MAX;

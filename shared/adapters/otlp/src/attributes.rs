@@ -43,13 +43,9 @@ pub(super) fn sanitize(text: &str, bytes_max: usize) -> String {
     text.chars().map(|c| if c.is_control() && c != '\n' && c != '\t' { ' ' } else { c }).collect()
 }
 
+/// Has no early exit, so that the compiler can vectorise it.
 fn is_printable_ascii(text: &str) -> bool {
-    for byte in text.as_bytes() {
-        if !matches!(byte, b' '..=b'~') {
-            return false;
-        }
-    }
-    true
+    text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
 }
 
 /// Converts a value to text. Values other than strings are formatted as JSON.

@@ -1,6 +1,6 @@
 //! Normalizes Kubernetes events from the Collector. The k8sobjects receiver sends the whole object as the body, and the k8s_events receiver sends its fields as attributes. This module converts the first form to the second.
 
-use super::attributes::{sanitize, insert_text, text_of};
+use super::attributes::{insert_text, sanitize, text_of};
 use super::logs::BODY_BYTES_MAX;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
@@ -59,5 +59,3 @@ fn fields(value: Option<&AnyValue>) -> Option<&[KeyValue]> {
 fn field<'a>(of: &'a [KeyValue], names: &[&str]) -> Option<&'a AnyValue> {
     names.iter().find_map(|name| of.iter().find(|pair| pair.key == *name)?.value.as_ref().filter(|value| value.value.is_some()))
 }
-
-

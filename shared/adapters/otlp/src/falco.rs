@@ -1,7 +1,7 @@
 //! Parses Falco events in JSON or text. They arrive from Falco's HTTP output, from Falcosidekick, or from a Collector that reads Falco's log file.
 
 use super::alertmanager::plain;
-use super::attributes::{sanitize, insert_text, text_of};
+use super::attributes::{insert_text, sanitize, text_of};
 use super::batches::Batches;
 use super::falco_line::FalcoLine;
 use super::falco_subject::resource;

@@ -4,8 +4,8 @@ use super::accept::Intake;
 use super::rejections::Rejections;
 use super::tls::{ServerCertificate, TlsListener};
 use super::{grpc, http};
-use picket_adapters::clock::RunClock;
 use axum::serve::Listener;
+use picket_adapters::clock::RunClock;
 use picket_core::ids::ClusterName;
 use picket_core::ports::TelemetryIngestor;
 use picket_files::TokenFile;
@@ -64,10 +64,7 @@ impl GatewayConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
     #[error("the gateway cannot listen on {address}: {error}; is another gateway or collector running there?")]
-    Listen {
-        address: SocketAddr,
-        error: std::io::Error,
-    },
+    Listen { address: SocketAddr, error: std::io::Error },
     /// The TLS configuration is invalid.
     #[error("the gateway cannot set up TLS: {0}")]
     Tls(#[from] rustls::Error),

@@ -1,10 +1,9 @@
 //! Publishes the gateway's batches on the bus through a bounded buffer.
 
-use picket_core::retry::Backoff;
 use picket_core::action::Digest;
 use picket_core::ports::{Bus, PortError, PortResult, TelemetryIngestor};
+use picket_core::retry::Backoff;
 use picket_core::signal::SignalBatch;
-use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -29,7 +28,12 @@ pub struct BusIngestor<B> {
 
 impl<B> Clone for BusIngestor<B> {
     fn clone(&self) -> Self {
-        Self { bus: Arc::clone(&self.bus), capacity: Arc::clone(&self.capacity), batches_max: self.batches_max, publish_timeout: self.publish_timeout }
+        Self {
+            bus: Arc::clone(&self.bus),
+            capacity: Arc::clone(&self.capacity),
+            batches_max: self.batches_max,
+            publish_timeout: self.publish_timeout,
+        }
     }
 }
 
@@ -49,8 +53,7 @@ impl<B: Bus> BusIngestor<B> {
     }
 
     async fn publish(&self, batch: &SignalBatch, deadline: Instant) -> PortResult<()> {
-        let content =
-            serde_json::to_vec(batch).map_err(|error| PortError::refused("a batch", error.to_string()))?;
+        let content = serde_json::to_vec(batch).map_err(|error| PortError::refused("a batch", error.to_string()))?;
         let key = Digest::of(&content);
         let mut failures = 0;
         loop {

@@ -1,6 +1,6 @@
 //! Converts log records to signals.
 
-use super::attributes::{attributes, sanitize, insert_text, text_of};
+use super::attributes::{attributes, insert_text, sanitize, text_of};
 use super::batches::{Batches, Rejected};
 use super::falco::event_of_log;
 use super::points::timestamp;

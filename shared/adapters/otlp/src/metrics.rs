@@ -1,6 +1,6 @@
 //! Converts metrics to signals.
 
-use super::attributes::{attributes, sanitize, insert_text};
+use super::attributes::{attributes, insert_text, sanitize};
 use super::batches::{Batches, Rejected};
 use super::names;
 use super::points::{exponential, histogram, number, sum, temporality, timestamp};

@@ -1,11 +1,11 @@
 //! Runs a follower until the process exits.
 
-use picket_core::retry::Backoff;
 use super::follower::Follower;
 use super::server::{Prometheus, Transport};
 use picket_adapters::clock::RunClock;
 use picket_core::config::Cluster;
 use picket_core::ports::{Bus, PortError, PortResult};
+use picket_core::retry::Backoff;
 use std::future::Future;
 use std::time::Duration;
 
@@ -72,8 +72,8 @@ impl RetryState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_adapters::in_memory::InMemoryBus;
     use crate::HttpTransport;
+    use picket_adapters::in_memory::InMemoryBus;
 
     #[tokio::test]
     async fn keeps_running_with_invalid_settings() {

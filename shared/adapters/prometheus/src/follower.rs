@@ -4,12 +4,12 @@ use super::request_sources::RequestSources;
 use super::server::{Prometheus, Range, Transport};
 use super::signals::PointConverter;
 use super::survey::{AvailableMeasure, Survey};
-use picket_otlp::Batches;
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortError, PortResult};
 use picket_core::signal::{MetricPoint, Signal, SignalBatch, SignalKind, clean_token};
 use picket_core::time::Timestamp;
+use picket_otlp::Batches;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

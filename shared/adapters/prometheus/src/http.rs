@@ -72,9 +72,9 @@ impl Transport for HttpTransport {
         }
         let response = picket_http::send(request, RESPONSE_BYTES_MAX).await.map_err(failed)?;
         if response.is_truncated {
-                let why = format!("the response is longer than {} MiB", RESPONSE_BYTES_MAX >> 20);
-                return Err(PortError::refused(SERVER, why));
-            }
+            let why = format!("the response is longer than {} MiB", RESPONSE_BYTES_MAX >> 20);
+            return Err(PortError::refused(SERVER, why));
+        }
         Ok(Reply { status: response.status, body: response.body })
     }
 }

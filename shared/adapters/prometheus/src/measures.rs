@@ -161,7 +161,15 @@ fn with_class(query: String, statuses: &[&str]) -> String {
 
 /// Returns the measures for incoming requests, counted by the pods or their sidecar proxies.
 fn requests_served() -> Vec<Measure> {
-    let own = |family, source, unit, statuses, kept| RequestHistogram { family, source, unit, matchers: r#"pod!="""#, statuses, copies: &[], kept };
+    let own = |family, source, unit, statuses, kept| RequestHistogram {
+        family,
+        source,
+        unit,
+        matchers: r#"pod!="""#,
+        statuses,
+        copies: &[],
+        kept,
+    };
     let all = [
         own(
             "http_server_request_duration_seconds",

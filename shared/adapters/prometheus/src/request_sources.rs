@@ -44,8 +44,7 @@ mod tests {
     #[test]
     fn keeps_source_until_it_goes_stale() {
         let mut sources = RequestSources::default();
-        let mut ask =
-            |source, at_s: i64| sources.select(source, "shop", "cart-1", "http.server.request.duration", Timestamp(at_s * 1_000));
+        let mut ask = |source, at_s: i64| sources.select(source, "shop", "cart-1", "http.server.request.duration", Timestamp(at_s * 1_000));
         assert!(ask("app", 0));
         assert!(!ask("proxy", 0));
         assert!(ask("app", 30));

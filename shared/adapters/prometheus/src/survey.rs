@@ -1,6 +1,6 @@
 //! Discovers which measures a server provides, and their scrape intervals.
 
-use super::measures::{Measure, with_matchers, measures, sampled};
+use super::measures::{Measure, measures, sampled, with_matchers};
 use super::server::{Prometheus, SERVER, Transport};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;

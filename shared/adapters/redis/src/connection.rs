@@ -1,8 +1,8 @@
 //! A connection that is opened on demand and discarded after a failure.
 
-use picket_adapters::outer_lock::Access;
 use ::redis::aio::MultiplexedConnection;
 use ::redis::{AsyncConnectionConfig, Client, ClientTlsConfig, Cmd, ErrorKind, IntoConnectionInfo as _, ServerErrorKind, TlsCertificates};
+use picket_adapters::outer_lock::Access;
 use picket_core::ports::PortError;
 use std::time::Duration;
 use tokio::sync::Mutex;

@@ -1,7 +1,7 @@
 //! Stores one key per scope with the holder's name and a TTL. Every change runs as a script that checks the holder first.
 
 use super::connection::{Connection, RedisError};
-use picket_adapters::outer_lock::{Access, LockSettings, ExpiryTracker, scope_key, stopwatch};
+use picket_adapters::outer_lock::{Access, ExpiryTracker, LockSettings, scope_key, stopwatch};
 use picket_core::ports::{OuterGrant, OuterLock, PortResult};
 use picket_core::scope::Scope;
 use std::fmt;

@@ -21,10 +21,7 @@ use std::path::{Path, PathBuf};
 pub enum ReplayError {
     /// A file cannot be read.
     #[error("{path}: {error}")]
-    Io {
-        path: PathBuf,
-        error: std::io::Error,
-    },
+    Io { path: PathBuf, error: std::io::Error },
     /// A line cannot be parsed.
     #[error("{path}, line {line}: {why}")]
     Malformed {
@@ -37,9 +34,7 @@ pub enum ReplayError {
     #[error(
         "{path} holds no recording: expected OTLP requests in JSON as the Collector's file exporter writes them, tables with the columns `timestamp` and `value`, or PetShop's `metrics.csv`, in a directory or packed as .tar.xz, .tar.gz or .tar"
     )]
-    Unknown {
-        path: PathBuf,
-    },
+    Unknown { path: PathBuf },
     #[error("{path} cannot be unpacked by `tar`: {why} (Debian, Ubuntu: `apt-get install tar xz-utils`)")]
     Unpack {
         path: PathBuf,
@@ -48,10 +43,7 @@ pub enum ReplayError {
     },
     /// The gateway rejected a request or stayed unavailable.
     #[error("the gateway at {url} did not accept the recording: {why}")]
-    Gateway {
-        url: String,
-        why: String,
-    },
+    Gateway { url: String, why: String },
 }
 
 fn read(path: &Path) -> Result<String, ReplayError> {

@@ -1,8 +1,8 @@
 //! Reads tables with the columns `timestamp` and `value`, one file per series, in the format of the Numenta Anomaly Benchmark.
 
-use picket_core::time::Timestamp;
 use super::ReplayError;
 use super::recording::Point;
+use picket_core::time::Timestamp;
 use picket_files::table::{Row, Table};
 use std::collections::BTreeMap;
 use std::path::Path;

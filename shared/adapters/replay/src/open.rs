@@ -43,7 +43,9 @@ pub fn open(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> 
         } else if root.is_file() {
             let header = table.rows.first().map(|row| row.cells.join(", ")).unwrap_or_default();
             let header: String = header.chars().take(HEADER_SHOWN).collect();
-            let why = format!("expected a header with the columns `timestamp` and `value`, or a PetShop header, but the file begins with `{header}`");
+            let why = format!(
+                "expected a header with the columns `timestamp` and `value`, or a PetShop header, but the file begins with `{header}`"
+            );
             return Err(ReplayError::Malformed { path: file, line: table.rows.first().map_or(1, |row| row.line), why });
         }
     }

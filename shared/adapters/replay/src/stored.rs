@@ -1,8 +1,8 @@
 //! Reads OTLP requests in JSON, in the format of the Collector's file exporter. Line breaks between requests are optional.
 
 use super::ReplayError;
-use picket_otlp::normalise_json;
 use picket_core::time::Timestamp;
+use picket_otlp::normalise_json;
 use serde_json::{Map, Value};
 use std::path::Path;
 

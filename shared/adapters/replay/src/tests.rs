@@ -1,11 +1,11 @@
 use super::{ReplayError, Target, open, play};
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use picket_adapters::clock::RunClock;
 use picket_adapters::in_memory::InMemoryBus;
-use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
-use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use picket_core::ports::{Bus, Subscription};
 use picket_core::signal::{MetricValue, Signal};
 use picket_core::time::Timestamp;
+use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -67,9 +67,10 @@ fn reads_all_spreadsheet_formats() {
     ] {
         assert_eq!(points(&saved).unwrap(), expected, "{}", String::from_utf8_lossy(&saved));
     }
-    for (bad, named) in
-        [("at,value\n1,2\n", "begins with `at, value`"), ("timestamp,value\n01/12/2026 09:00,7\n", "line 2: `01/12/2026 09:00` is not a valid time")]
-    {
+    for (bad, named) in [
+        ("at,value\n1,2\n", "begins with `at, value`"),
+        ("timestamp,value\n01/12/2026 09:00,7\n", "line 2: `01/12/2026 09:00` is not a valid time"),
+    ] {
         let said = points(bad.as_bytes()).unwrap_err().to_string();
         assert!(said.contains(named), "{said}");
     }

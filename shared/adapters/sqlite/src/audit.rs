@@ -52,7 +52,10 @@ impl SqliteAuditLog {
         let file = Arc::clone(&path);
         let connection = blocking(&path, move || {
             let connection = Connection::open(&*file).map_err(|error| unavailable(&file, &error))?;
-            connection.busy_timeout(BUSY_TIMEOUT).and_then(|()| connection.execute_batch(SCHEMA)).map_err(|error| unavailable(&file, &error))?;
+            connection
+                .busy_timeout(BUSY_TIMEOUT)
+                .and_then(|()| connection.execute_batch(SCHEMA))
+                .map_err(|error| unavailable(&file, &error))?;
             if let Some(last) = last_record(&connection, &file)? {
                 let relinked = AuditRecord::link(last.seq, last.prev.clone(), last.entry.clone());
                 if relinked.hash != last.hash {
@@ -90,8 +93,11 @@ impl SqliteAuditLog {
     /// Detects records with a number below 1, which reading from 1 skips.
     async fn check_row_count(&self, count: u64) -> PortResult<()> {
         let total = self
-            .with_connection(|connection, path| {
-                connection.query_row("SELECT COUNT(*) FROM audit", [], |row| row.get::<_, i64>(0)).map_err(|e| unavailable(path, &e))
+            .with_connection(move |connection, path| {
+                // An actuator may have appended records since the last page was read.
+                connection
+                    .query_row("SELECT COUNT(*) FROM audit WHERE seq <= ?1", [count.cast_signed()], |row| row.get::<_, i64>(0))
+                    .map_err(|e| unavailable(path, &e))
             })
             .await?;
         if u64::try_from(total).is_ok_and(|total| total == count) {
@@ -103,7 +109,10 @@ impl SqliteAuditLog {
         })
     }
 
-    async fn with_connection<T: Send + 'static>(&self, work: impl FnOnce(&mut Connection, &Path) -> PortResult<T> + Send + 'static) -> PortResult<T> {
+    async fn with_connection<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Connection, &Path) -> PortResult<T> + Send + 'static,
+    ) -> PortResult<T> {
         let (connection, path) = (Arc::clone(&self.connection), Arc::clone(&self.path));
         blocking(&self.path, move || {
             // A panic in a writer leaves at most an open transaction, which SQLite rolled back when it was dropped.
@@ -153,8 +162,7 @@ impl AuditLog for SqliteAuditLog {
 /// Returns the entry as it will be read back, and its JSON text. The hash must cover this form.
 fn canonicalize(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
     stabilize_floats(&mut entry.detail);
-    let text =
-        serde_json::to_string(&entry).map_err(|error| PortError::refused("audit entry", error.to_string()))?;
+    let text = serde_json::to_string(&entry).map_err(|error| PortError::refused("audit entry", error.to_string()))?;
     Ok((entry, text))
 }
 

@@ -30,7 +30,9 @@ pub(crate) enum Call {
 /// Converts a request without a response.
 pub(crate) fn transport_error(what: &str, call: Call, error: TransportError) -> PortError {
     match (error, call) {
-        (TransportError::NotSent(why), _) | (TransportError::Unknown(why), Call::Read) => PortError::Unavailable { what: what.to_owned(), why },
+        (TransportError::NotSent(why), _) | (TransportError::Unknown(why), Call::Read) => {
+            PortError::Unavailable { what: what.to_owned(), why }
+        }
         (TransportError::Unknown(_), Call::Write) | (TransportError::InTime, _) => PortError::Timeout { what: what.to_owned() },
     }
 }

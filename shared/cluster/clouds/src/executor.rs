@@ -8,8 +8,8 @@ use crate::settings::{CloudSettings, CloudTarget};
 use futures::StreamExt as _;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
-use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::outcome::Receipt;
+use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -83,16 +83,11 @@ impl CloudExecutor {
         self.backends.contains_key(&work.action().service)
     }
 
-    /// Returns the object that actions on a service change, or `None` if the settings do
-    /// not contain the service.
-    #[must_use]
-    pub fn object_of(settings: &CloudSettings, service: &ServiceId) -> Option<ObjectRef> {
-        settings.targets.get(&format!("{}/{}", service.namespace, service.name)).map(object)
-    }
-
     fn backend(&self, work: &Work) -> PortResult<&Backend> {
         let service = &work.action().service;
-        self.backends.get(service).ok_or_else(|| PortError::refused(service.to_string(), "no cloud target is configured for it (clouds.targets)"))
+        self.backends
+            .get(service)
+            .ok_or_else(|| PortError::refused(service.to_string(), "no cloud target is configured for it (clouds.targets)"))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Sends single HTTP requests with a deadline and a size limit, and never retries.
 
-use picket_http::Response;
 use crate::error::CloudError;
+use picket_http::Response;
 use std::time::{Duration, Instant};
 
 /// Maximum size of a response. Expected responses are far smaller.
@@ -18,8 +18,6 @@ pub(crate) enum TransportError {
     /// No response arrived before the deadline.
     InTime,
 }
-
-
 
 /// The HTTP clients.
 #[derive(Clone, Debug)]
@@ -97,7 +95,8 @@ mod tests {
 
     #[test]
     fn recognises_local_addresses() {
-        for local in ["http://localhost:1/", "http://127.0.0.1:8080/", "http://169.254.170.2/x", "http://[::1]/", "http://[fd00:ec2::23]/"] {
+        for local in ["http://localhost:1/", "http://127.0.0.1:8080/", "http://169.254.170.2/x", "http://[::1]/", "http://[fd00:ec2::23]/"]
+        {
             assert!(is_local(local), "{local}");
         }
         for remote in ["https://ecs.eu-west-1.amazonaws.com/", "http://169.254.169.254.example.com/", "http://10.0.0.1/", "nonsense"] {

@@ -65,9 +65,10 @@ fn forward(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Cha
 fn restart(target: &CloudTarget) -> Result<Change, String> {
     match target {
         CloudTarget::Ecs { .. } | CloudTarget::Asg { .. } => Ok(Change::Restart),
-        CloudTarget::AksPool { .. } => {
-            Err(format!("an agent pool cannot be restarted: restart its workloads through their cluster's API; {}", supported_actions(target)))
-        }
+        CloudTarget::AksPool { .. } => Err(format!(
+            "an agent pool cannot be restarted: restart its workloads through their cluster's API; {}",
+            supported_actions(target)
+        )),
         // A restart request has no version condition and does not expire, so nothing could stop a
         // delayed copy of it (docs/clouds.md).
         CloudTarget::Vmss { .. } => Err(format!(
@@ -79,9 +80,7 @@ fn restart(target: &CloudTarget) -> Result<Change, String> {
 
 fn supported_actions(target: &CloudTarget) -> &'static str {
     match target {
-        CloudTarget::Ecs { .. } => {
-            "supported actions: scale and rollout_restart; change images, memory and CPU in the task definition"
-        }
+        CloudTarget::Ecs { .. } => "supported actions: scale and rollout_restart; change images, memory and CPU in the task definition",
         CloudTarget::Asg { .. } => "supported actions: scale and rollout_restart; change images and instance sizes in the launch template",
         CloudTarget::AksPool { .. } => "supported action: scale",
         CloudTarget::Vmss { .. } => "supported action: scale; to replace instances, scale out and then in again",

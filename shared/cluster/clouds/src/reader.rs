@@ -44,7 +44,8 @@ impl ClusterReader for CloudReader {
         reserved: &BTreeMap<EntryId, u32>,
         _targets: &BTreeSet<ServiceId>,
     ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
-        let reads = futures::stream::iter(self.executor.backends()).map(|(service, backend)| async move { (service, backend.snapshot().await) });
+        let reads =
+            futures::stream::iter(self.executor.backends()).map(|(service, backend)| async move { (service, backend.snapshot().await) });
         let mut ends: Vec<(ServiceId, PortResult<Option<Snapshot>>)> = reads.buffer_unordered(self.executor.parallel()).collect().await;
         ends.sort_by(|a, b| a.0.cmp(&b.0));
         let mut services = Vec::with_capacity(ends.len());

@@ -2,9 +2,6 @@
 
 use std::fmt;
 
-
-
-
 /// Maximum size of a file with a secret, such as a token or a profile.
 const FILE_MAX_BYTES: u64 = 64 << 10;
 
@@ -25,7 +22,6 @@ pub(crate) async fn read_file(path: &std::path::Path) -> Result<String, String> 
 #[cfg(test)]
 mod tests {
     use super::*;
-
 
     #[tokio::test]
     async fn rejects_oversized_file() {

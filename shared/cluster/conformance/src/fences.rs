@@ -2,7 +2,7 @@
 //! does (I3).
 
 use crate::{NOW, Sink, claimed};
-use picket_core::ports::{TargetSnapshot, PortError, RemediationExecutor as _};
+use picket_core::ports::{PortError, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 
 pub(crate) async fn fence_rejects_lower_tokens<S: Sink>(sink: &S) {

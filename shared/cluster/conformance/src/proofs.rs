@@ -2,7 +2,7 @@
 //! must stay true.
 
 use crate::{NOW, Sink, claimed};
-use picket_core::ports::{TargetSnapshot, PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{PortError, Proof, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 
 const TOKEN: u64 = 7;

@@ -2,9 +2,9 @@
 
 mod cleanup;
 mod fences;
-mod retention;
 mod outer_locks;
 mod recovery;
+mod retention;
 #[cfg(test)]
 mod tests;
 
@@ -12,8 +12,7 @@ pub use outer_locks::OuterLocking;
 
 use cleanup::CleanupQueue;
 use ed25519_dalek::VerifyingKey;
-use retention::RetainedEntries;
-use outer_locks::{OuterLocks, AcquireResult, keeps_lock};
+use outer_locks::{AcquireResult, OuterLocks, keeps_lock};
 use picket_core::action::Digest;
 use picket_core::audit::AuditEntry;
 use picket_core::claim::{ClaimRequest, ClaimedAction};
@@ -27,6 +26,7 @@ use picket_core::ports::{AuditLog, Coordinator, Journal, JournalEntry, OuterLock
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 use recovery::is_granted;
+use retention::RetainedEntries;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The settings of an actuator.
@@ -421,7 +421,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 
     /// Reads the target, and records the reading and the permit in the audit log and the journal. These are all steps between the checks
     /// and the claim.
-    async fn prepare_claim(&mut self, epoch: u64, pending: &PendingPermit, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<SentClaim, ClaimError> {
+    async fn prepare_claim(
+        &mut self,
+        epoch: u64,
+        pending: &PendingPermit,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) -> Result<SentClaim, ClaimError> {
         let body = &pending.permit.body;
         let token = body.tokens.values().copied().max().ok_or_else(|| ClaimError::Void("the permit carries no token".into()))?;
         self.cleanup.track(&body.digest, &body.work);

@@ -1,16 +1,13 @@
 //! The observer maintains the service graph, posts facts and grades actions. It is deterministic, read-only and uses no model.
 
-mod foreign_changes;
 mod first_scan;
+mod foreign_changes;
 mod names;
 mod paging;
 mod problems;
 mod published;
 
-use picket_detection::edges::EdgeFinder;
-use picket_detection::intake::{Intake, BacklogTicker};
 use crate::monitor::{Health, Sample, Watch};
-use picket_core::topics::{self, PublishedFacts};
 use foreign_changes::{ForeignChanges, PROPOSALS_MAX};
 use names::PublishedNames;
 use picket_core::action::{Digest, Remediation};
@@ -26,6 +23,9 @@ use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult}
 use picket_core::proposal::Work;
 use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
+use picket_core::topics::{self, PublishedFacts};
+use picket_detection::edges::EdgeFinder;
+use picket_detection::intake::{BacklogTicker, Intake};
 use picket_detection::{DetectionSettings, Detector};
 use problems::ProblemIncidents;
 use published::ServicePublisher;

@@ -1,9 +1,8 @@
 //! Executes actions as git commits (PROTOCOL.md: Act, Proof, Undo, GitOps).
 
-use picket_core::time::Clock;
 use crate::delivery::{DeliveryController as _, DeliveryWatch};
 use crate::git::Author;
-use crate::location::{Location, ATTEMPTS_MAX};
+use crate::location::{ATTEMPTS_MAX, Location};
 use crate::plan::{self, Plan, Reading, STAMP};
 use crate::reading::refused;
 use crate::settings::{GitOpsEntry, GitOpsProblem, GitOpsSettings};
@@ -11,16 +10,16 @@ use crate::{proof, reading, request, trailer};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
+use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-
 
 /// How long the executor waits for the controller to accept a sync request. The
 /// action has already landed.
@@ -108,12 +107,19 @@ impl GitOpsExecutor {
     }
 
     fn location(&self, service: &ServiceId) -> Option<&Location> {
-        let is_of = |location: &&Location| location.entry.cluster == service.cluster.as_str() && location.entry.namespaces.contains(&service.namespace);
+        let is_of = |location: &&Location| {
+            location.entry.cluster == service.cluster.as_str() && location.entry.namespaces.contains(&service.namespace)
+        };
         self.locations.iter().find(is_of)
     }
 
     fn location_of(&self, service: &ServiceId) -> PortResult<&Location> {
-        self.location(service).ok_or_else(|| PortError::refused(format!("a change of {service} in git"), format!("no entry of the GitOps settings has the namespace {} of {}", service.namespace, service.cluster)))
+        self.location(service).ok_or_else(|| {
+            PortError::refused(
+                format!("a change of {service} in git"),
+                format!("no entry of the GitOps settings has the namespace {} of {}", service.namespace, service.cluster),
+            )
+        })
     }
 
     fn now(&self) -> Timestamp {
@@ -183,7 +189,10 @@ impl RemediationExecutor for GitOpsExecutor {
                 Err(error) => return Err(retryable(error)),
             }
         }
-        Err(PortError::Unavailable { what: format!("the fence of {}", location.mirror.name()), why: format!("the branch kept moving; gave up after {ATTEMPTS_MAX} attempts") })
+        Err(PortError::Unavailable {
+            what: format!("the fence of {}", location.mirror.name()),
+            why: format!("the branch kept moving; gave up after {ATTEMPTS_MAX} attempts"),
+        })
     }
 
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {

@@ -132,7 +132,10 @@ impl Location {
                 Err(error) => return Err(error),
             }
         }
-        Err(PortError::Unavailable { what: format!("the fence of {}", self.mirror.name()), why: format!("the branch kept moving; gave up after {ATTEMPTS_MAX} attempts") })
+        Err(PortError::Unavailable {
+            what: format!("the fence of {}", self.mirror.name()),
+            why: format!("the branch kept moving; gave up after {ATTEMPTS_MAX} attempts"),
+        })
     }
 
     /// Returns the scopes of its namespaces.
@@ -142,8 +145,14 @@ impl Location {
 
     /// Returns the trailers of Picket's commits between two commits, newest first.
     pub(crate) async fn actions_between(&self, since: &str, until: &str, path: &str) -> PortResult<Vec<Trailers>> {
-        let query =
-            Query { until, since: Some(since), containing: None, path: Some(path), max: FENCES_MAX, allowed_signers: self.allowed_signers() };
+        let query = Query {
+            until,
+            since: Some(since),
+            containing: None,
+            path: Some(path),
+            max: FENCES_MAX,
+            allowed_signers: self.allowed_signers(),
+        };
         let commits = self.mirror.commits(query).await?;
         Ok(commits.iter().filter(|commit| self.is_ours(commit)).map(|commit| trailer::read(&commit.message)).collect())
     }

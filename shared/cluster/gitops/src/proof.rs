@@ -10,7 +10,7 @@ use crate::location::Location;
 use crate::plan::{self, Plan, Reading};
 use crate::trailer;
 use picket_core::ids::EntryId;
-use picket_core::ports::{TargetSnapshot, PortError, PortResult};
+use picket_core::ports::{PortError, PortResult, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
@@ -78,7 +78,9 @@ pub(crate) async fn inspect(location: &Location, claim: &Claim<'_>) -> PortResul
     }
     Ok(match candidates.first() {
         None => BranchState::Superseded,
-        Some(other) => BranchState::CannotTell(format!("{} has the entry's id but is not the commit that Picket would have created", other.id)),
+        Some(other) => {
+            BranchState::CannotTell(format!("{} has the entry's id but is not the commit that Picket would have created", other.id))
+        }
     })
 }
 

@@ -1,8 +1,8 @@
 //! Reads the files that an action needs from a branch.
 
 use crate::git::{Entry, File, Query};
-use crate::manifest::{self, Manifest};
 use crate::location::Location;
+use crate::manifest::{self, Manifest};
 use crate::plan::{self, Reading};
 use crate::settings::GitOpsEntry;
 use crate::trailer::{self, Trailers};
@@ -84,7 +84,13 @@ fn editable_manifest(location: &Location, folder: &Folder, at: &ObjectRef, kind:
 }
 
 /// Returns why the manifest may belong to another namespace.
-fn namespace_mismatch(entry: &GitOpsEntry, folder: &Folder, path: &str, manifest: &Manifest, at: &ObjectRef) -> Result<Option<String>, String> {
+fn namespace_mismatch(
+    entry: &GitOpsEntry,
+    folder: &Folder,
+    path: &str,
+    manifest: &Manifest,
+    at: &ObjectRef,
+) -> Result<Option<String>, String> {
     let declared = manifest::namespace_of(&folder.kustomizations, path)?;
     Ok(match declared {
         Some(other) if other != at.namespace => Some(format!("a kustomization puts {path} into the namespace {other}")),
@@ -135,7 +141,8 @@ async fn policy(location: &Location, action: &Action, head: &str, reading: &mut 
 async fn other_template(location: &Location, head: &str, reading: &Reading, at: &ObjectRef) -> PortResult<Option<String>> {
     let Some(file) = &reading.file else { return Ok(None) };
     let wanted = plan::object_key(at);
-    let template = |text: &str| manifest::find_unique(text, wanted).ok().and_then(|manifest| manifest.object.pointer("/spec/template").cloned());
+    let template =
+        |text: &str| manifest::find_unique(text, wanted).ok().and_then(|manifest| manifest.object.pointer("/spec/template").cloned());
     let now = template(&file.text);
     let (path, allowed_signers) = (Some(file.path.as_str()), location.allowed_signers());
     let query = Query { until: head, since: None, containing: None, path, max: HISTORY_MAX, allowed_signers };

@@ -1,10 +1,10 @@
 //! Opens a pull request for an action if a forge is configured, so that people can see the change
 //! and checks run before the merge (PROTOCOL.md, "GitOps").
 
-use crate::forge::{Checks, Forge, RequestState, NewRequest};
+use crate::forge::{Checks, Forge, NewRequest, RequestState};
 use crate::git::{Lease, NewCommit};
 use crate::location::{Location, REQUESTS};
-use crate::plan::{self, Reading, CheckedRequest};
+use crate::plan::{self, CheckedRequest, Reading};
 use crate::reading::refused;
 use crate::trailer::sentence;
 use picket_core::action::Remediation;
@@ -55,14 +55,21 @@ pub(crate) async fn ensure_checks_passed(
 }
 
 fn body_of(work: &Work) -> String {
-    let evidence = "Picket's ledger records the reason and the required approvals under the digest below. The merge commit names the ledger entry.";
+    let evidence =
+        "Picket's ledger records the reason and the required approvals under the digest below. The merge commit names the ledger entry.";
     let how = "Picket merges this request when its checks pass and the ledger permits it. Close it to reject this specific change.";
     format!("{}.\n\n{evidence}\n\n{how}\n\nWork: `{}`\n", sentence(work), work.digest())
 }
 
 /// Returns the existing request branch if it contains exactly this work, based on
 /// an ancestor of the branch.
-async fn reusable_request(location: &Location, work: &Work, head: &str, reading: &Reading, name: &str) -> PortResult<Option<CheckedRequest>> {
+async fn reusable_request(
+    location: &Location,
+    work: &Work,
+    head: &str,
+    reading: &Reading,
+    name: &str,
+) -> PortResult<Option<CheckedRequest>> {
     let mirror = &location.mirror;
     let Some(commit) = mirror.request(name).await? else { return Ok(None) };
     // It was already merged, so this is a repetition of the same action.
@@ -104,10 +111,7 @@ async fn open(location: &Location, work: &Work, head: &str, reading: &Reading, n
     match mirror.push(&format!("refs/heads/{REQUESTS}{name}"), Some(&commit), lease).await {
         Ok(()) => {}
         Err(PortError::Conflict { what } | PortError::Timeout { what }) => {
-            return Err(PortError::Unavailable {
-                what,
-                why: "the request's branch has moved; the next attempt reads it again".to_owned(),
-            });
+            return Err(PortError::Unavailable { what, why: "the request's branch has moved; the next attempt reads it again".to_owned() });
         }
         Err(error) => return Err(error),
     }

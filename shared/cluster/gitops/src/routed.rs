@@ -6,7 +6,7 @@ use crate::settings::{GitOpsSettings, Route};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -31,7 +31,6 @@ impl Routes {
         self.by_namespace.get(&work.action().service.namespace).copied()
     }
 }
-
 
 /// Executes actions through the Kubernetes API or through git. `prepare` chooses the route, and its
 /// result records the choice.
@@ -70,7 +69,9 @@ impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
         };
         tracing::info!(%why, "routing the action through git");
         self.git.prepare(work).await.map_err(|error| match error {
-            PortError::Refused { what, why: no, .. } => PortError::refused(what, format!("{no} (a direct write is not possible either: {why})")),
+            PortError::Refused { what, why: no, .. } => {
+                PortError::refused(what, format!("{no} (a direct write is not possible either: {why})"))
+            }
             other => other,
         })
     }

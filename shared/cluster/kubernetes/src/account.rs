@@ -42,7 +42,8 @@ impl ObserverAccount {
                 rule["apiGroups"] != json!(["admissionregistration.k8s.io"]) && rule["apiGroups"] != json!(["apiregistration.k8s.io"])
             });
         }
-        let mut objects = vec![json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": account_namespace}})];
+        let mut objects =
+            vec![json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": account_namespace}})];
         for namespace in namespaces {
             let (version, metadata) = ("rbac.authorization.k8s.io/v1", json!({"name": ROLE, "namespace": namespace}));
             objects.push(json!({"apiVersion": version, "kind": "Role", "metadata": metadata, "rules": rules}));

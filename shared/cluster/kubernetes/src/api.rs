@@ -8,8 +8,8 @@ use futures::Stream;
 use kube::core::WatchEvent;
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
-use picket_inventory::{ContainerLog, one_line};
 use picket_files::TokenFile;
+use picket_inventory::{ContainerLog, one_line};
 use serde_json::{Value, json};
 use std::future::Future;
 use std::pin::Pin;
@@ -90,7 +90,9 @@ fn with_token(mut request: Request<Vec<u8>>, token: &str) -> Request<Vec<u8>> {
 
 impl ApiTransport for KubeClient {
     async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
-        tokio::time::timeout(self.timeout, self.send_authenticated(request, |request| self.read(request))).await.unwrap_or(Err(RequestError::TimedOut))
+        tokio::time::timeout(self.timeout, self.send_authenticated(request, |request| self.read(request)))
+            .await
+            .unwrap_or(Err(RequestError::TimedOut))
     }
 }
 
@@ -123,8 +125,11 @@ impl ApiObjects {
         let at = Kind::Pod.named(namespace, pod);
         validate_ref(&at)?;
         let what = format!("log of {}", name(&at));
-        let path =
-            format!("{}/{pod}/log?container={}&previous=true&tailLines={lines}", Kind::Pod.path(Some(namespace)), percent_encode(container));
+        let path = format!(
+            "{}/{pod}/log?container={}&previous=true&tailLines={lines}",
+            Kind::Pod.path(Some(namespace)),
+            percent_encode(container)
+        );
         let request = Request::builder().uri(&path).body(Vec::new());
         let request = request.map_err(|error| PortError::refused(what.clone(), format!("{path} is not a valid path: {error}")))?;
         let read = self.transport.send_authenticated(request, |request| async { Ok(self.transport.client.request_text(request).await?) });
@@ -149,8 +154,18 @@ impl ApiObjects {
     }
 
     /// Opens a watch that reports every change after `version`. The server ends it after `duration`.
-    pub(super) async fn watch(&self, kind: Kind, namespace: Option<&str>, version: &str, duration: Duration) -> Result<Events, RequestError> {
-        let query = format!("watch=true&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}", duration.as_secs(), percent_encode(version));
+    pub(super) async fn watch(
+        &self,
+        kind: Kind,
+        namespace: Option<&str>,
+        version: &str,
+        duration: Duration,
+    ) -> Result<Events, RequestError> {
+        let query = format!(
+            "watch=true&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}",
+            duration.as_secs(),
+            percent_encode(version)
+        );
         let path = format!("{}?{query}{}", kind.path(namespace), field_selector(kind));
         let request = Request::builder().uri(&path).header("accept", accept_header(kind, "PartialObjectMetadata")).body(Vec::new());
         let request = request.map_err(|error| RequestError::NotSent(format!("{path} is not a valid path: {error}")))?;

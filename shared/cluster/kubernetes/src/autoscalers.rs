@@ -45,7 +45,13 @@ pub(super) fn rewritten(deployment: &Value, newest_set: Option<&str>, pods: &[Va
                 let given = made.get("resources")?.get(part)?.get(resource)?;
                 let differs = picket_core::quantity::of(given)? != picket_core::quantity::of(declared)?;
                 let word = if part == "limits" { "limit" } else { "request" };
-                differs.then(|| format!("its pods have a {resource} {word} of {}, but its template specifies {}", format_quantity(given), format_quantity(declared)))
+                differs.then(|| {
+                    format!(
+                        "its pods have a {resource} {word} of {}, but its template specifies {}",
+                        format_quantity(given),
+                        format_quantity(declared)
+                    )
+                })
             })
         })
     })

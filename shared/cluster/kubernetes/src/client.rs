@@ -29,26 +29,15 @@ impl std::fmt::Debug for ClusterAccess {
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     #[error("`{url}` is not a valid API server address ({why}); expected https://HOST:PORT")]
-    Url {
-        url: String,
-        why: String,
-    },
+    Url { url: String, why: String },
     #[error("the CA certificate of {url} cannot be read ({why}); expected PEM")]
-    Ca {
-        url: String,
-        why: String,
-    },
+    Ca { url: String, why: String },
     /// The kubeconfig is unreadable or incomplete.
     #[error("the kubeconfig cannot be used: {why}")]
-    Kubeconfig {
-        why: String,
-    },
+    Kubeconfig { why: String },
     /// The TLS settings or the headers are invalid.
     #[error("cannot create a client for {url}: {why}")]
-    Build {
-        url: String,
-        why: String,
-    },
+    Build { url: String, why: String },
 }
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -125,7 +114,8 @@ impl Kubeconfig {
         }
         let names = || contexts.contexts.iter().map(|context| context.name.clone()).collect::<Vec<_>>().join(", ");
         let wanted = self.context.clone().or_else(|| contexts.current_context.clone().filter(|name| !name.is_empty()));
-        let wanted = wanted.ok_or_else(|| ClientError::Kubeconfig { why: format!("no current context is set; choose one of: {}", names()) })?;
+        let wanted =
+            wanted.ok_or_else(|| ClientError::Kubeconfig { why: format!("no current context is set; choose one of: {}", names()) })?;
         match contexts.contexts.iter().any(|context| context.name == wanted) {
             true => Ok(wanted),
             false => Err(ClientError::Kubeconfig { why: format!("there is no context `{wanted}`; there are: {}", names()) }),

@@ -8,7 +8,7 @@ use super::{ACTION_ID, Executor, FENCING_TOKEN, STAMPED_GENERATION, stamp};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::ids::ServiceId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{TargetSnapshot, PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{PortError, Proof, RemediationExecutor as _, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::quarantine::lifted_spec;
 use picket_core::scope::FencingToken;

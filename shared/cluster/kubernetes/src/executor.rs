@@ -3,12 +3,12 @@
 use super::objects::{Kind, Mode, Objects};
 use super::patch::{Fields, merge_patch, values_at, with};
 use super::plan::{self, Reading};
-use super::{fences, generation, ownership, preconditions, revisions, stamp, history};
+use super::{fences, generation, history, ownership, preconditions, revisions, stamp};
 use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -73,7 +73,10 @@ impl<O: Objects> Executor<O> {
                     return Err(refused(&plan::target(action), &format!("revision {to_revision} was replaced by an earlier rollback")));
                 }
                 if reading.template.as_ref().is_some_and(|template| revisions::is_equivalent(template, existing)) {
-                    return Err(refused(&plan::target(action), &format!("revision {to_revision} has the same pod template as the current revision")));
+                    return Err(refused(
+                        &plan::target(action),
+                        &format!("revision {to_revision} has the same pod template as the current revision"),
+                    ));
                 }
             }
             Remediation::Quarantine => {
@@ -207,7 +210,10 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                         return Ok(Proof::Absence); // An earlier proof has taken the name.
                     }
                     if !reading.target.as_ref().is_some_and(|target| plan::unchanged_since(at, target, current)) {
-                        return Ok(Proof::Neither(format!("{} {}/{} has since been changed by another client", at.kind, at.namespace, at.name)));
+                        return Ok(Proof::Neither(format!(
+                            "{} {}/{} has since been changed by another client",
+                            at.kind, at.namespace, at.name
+                        )));
                     }
                     read = Some(current.clone());
                 }
@@ -242,7 +248,14 @@ fn effect(entry: &EntryId, work: &Work, before: &TargetSnapshot, reading: &Readi
     Ok(Proof::Effect(receipt(before, reading, entry, after, version(Some(current)), now)))
 }
 
-fn receipt(before: &TargetSnapshot, reading: &Reading, entry: &EntryId, mut after: Fields, version_after: String, now: Timestamp) -> Receipt {
+fn receipt(
+    before: &TargetSnapshot,
+    reading: &Reading,
+    entry: &EntryId,
+    mut after: Fields,
+    version_after: String,
+    now: Timestamp,
+) -> Receipt {
     after.insert(stamp::annotation(stamp::ACTION_ID), json!(entry.as_str()));
     Receipt {
         object: before.object.clone(),

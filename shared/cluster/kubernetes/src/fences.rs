@@ -162,7 +162,10 @@ async fn get_optional<O: Objects>(objects: &O, at: &ObjectRef) -> PortResult<Opt
 
 /// Returns the error for an object that changes too often to be fenced now.
 pub(super) fn contended(at: &ObjectRef) -> PortError {
-    PortError::Unavailable { what: format!("fence of {} {}/{}", at.kind, at.namespace, at.name), why: format!("object kept changing; gave up after {ATTEMPTS_MAX} attempts") }
+    PortError::Unavailable {
+        what: format!("fence of {} {}/{}", at.kind, at.namespace, at.name),
+        why: format!("object kept changing; gave up after {ATTEMPTS_MAX} attempts"),
+    }
 }
 
 #[cfg(test)]

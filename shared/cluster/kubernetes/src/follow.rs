@@ -1,12 +1,12 @@
 //! Lists each kind of a cluster's objects once, page by page, and then watches it for changes.
 
-use picket_core::retry::Backoff;
 use super::ApiObjects;
 use super::api::Page;
 use super::error::RequestError;
 use futures::StreamExt as _;
 use kube::core::WatchEvent;
 use picket_core::ports::PortError;
+use picket_core::retry::Backoff;
 use picket_inventory::{Access, Key, Kind, Update, key_of};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -215,7 +215,12 @@ impl KindWatcher {
     }
 
     /// Processes events until the stream ends. Returns `Some` with the reason if it failed.
-    async fn process_events(&self, mut events: super::api::Events, version: &mut String, failures: &mut u32) -> Result<Option<String>, WatchEnd> {
+    async fn process_events(
+        &self,
+        mut events: super::api::Events,
+        version: &mut String,
+        failures: &mut u32,
+    ) -> Result<Option<String>, WatchEnd> {
         loop {
             let event = match tokio::time::timeout(self.idle_timeout, events.next()).await {
                 Err(_) => return Ok(Some(format!("the watch of {} was silent for {} s", self.kind.plural(), self.idle_timeout.as_secs()))),

@@ -5,7 +5,7 @@ use crate::client_from_router;
 use picket_core::time::Timestamp;
 use picket_inventory::{Inventory, View};
 use picket_loadtest::SimCluster;
-use picket_loadtest::kubernetes_api::{ApiTokens, ApiFaults, router_with_faults};
+use picket_loadtest::kubernetes_api::{ApiFaults, ApiTokens, router_with_faults};
 use picket_loadtest::parameters::SimParameters;
 use serde_json::json;
 use std::sync::{Arc, Mutex};
@@ -31,7 +31,8 @@ impl Lab {
         let cluster = Arc::new(Mutex::new(cluster));
         let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
         let router = router_with_faults(cluster.clone(), tokens, "admin".into(), trouble.clone());
-        let follower = Follower { idle_timeout, ..Follower::new(ApiObjects::new(client_from_router(router, token), TIMEOUT_MS), Vec::new()) };
+        let follower =
+            Follower { idle_timeout, ..Follower::new(ApiObjects::new(client_from_router(router, token), TIMEOUT_MS), Vec::new()) };
         let (sender, updates) = mpsc::channel(8);
         // The roles of observers do not allow reading secrets.
         let kinds: Vec<Kind> = Inventory::KINDS.into_iter().chain([Kind::Secret]).collect();

@@ -19,6 +19,7 @@ mod followed;
 mod footprint;
 mod generation;
 mod guard;
+mod history;
 mod in_memory;
 mod inspection;
 mod last_lines;
@@ -36,18 +37,17 @@ mod rollout;
 mod service_proxy;
 mod stamp;
 mod strategy;
-mod history;
 mod usage;
 mod writers;
 
-#[cfg(test)]
-mod server_tests;
 #[cfg(test)]
 mod conformance;
 #[cfg(test)]
 mod live;
 #[cfg(test)]
 mod requests;
+#[cfg(test)]
+mod server_tests;
 
 pub use account::ObserverAccount;
 pub use api::{ApiObjects, ApiTransport, KubeClient};
@@ -67,6 +67,3 @@ pub use stamp::{ACTION_ID, FENCING_TOKEN, REPLICAS_BEFORE_ZERO, STAMPED_GENERATI
 
 /// Executes actions in a real cluster.
 pub type KubernetesExecutor = Executor<ApiObjects>;
-
-/// Executes actions in memory by the same rules.
-pub type InMemoryExecutor = Executor<InMemoryObjects>;

@@ -49,7 +49,8 @@ pub(super) fn violation(ranges: &[Value], workload: &Value) -> Option<String> {
     });
     of_containers.or_else(|| {
         let amounts = super::footprint::pod_resources(workload);
-        let requested = |part: &str, resource: &str| amounts.get(format!("{part}.{resource}").as_str()).copied().filter(|amount| *amount > 0.0);
+        let requested =
+            |part: &str, resource: &str| amounts.get(format!("{part}.{resource}").as_str()).copied().filter(|amount| *amount > 0.0);
         items(ranges, "Pod").flat_map(bounds).find_map(|bound| bound.violation(requested)).map(|why| format!("one pod: {why}"))
     })
 }
@@ -121,8 +122,9 @@ mod tests {
     fn applies_defaults_to_missing_values() {
         let ranges =
             range(&json!({"type": "Container", "default": {"memory": "256Mi", "cpu": "1"}, "defaultRequest": {"memory": "128Mi"}}));
-        let resources =
-            |given: Value| with_defaults(&ranges, &workload(&given)).pointer("/spec/template/spec/containers/0/resources").cloned().unwrap();
+        let resources = |given: Value| {
+            with_defaults(&ranges, &workload(&given)).pointer("/spec/template/spec/containers/0/resources").cloned().unwrap()
+        };
         assert_eq!(resources(Value::Null), json!({"limits": {"memory": "256Mi", "cpu": "1"}, "requests": {"memory": "128Mi"}}));
         let given = json!({"limits": {"memory": "64Mi"}});
         assert_eq!(resources(given), json!({"limits": {"memory": "64Mi", "cpu": "1"}, "requests": {"memory": "64Mi"}}));

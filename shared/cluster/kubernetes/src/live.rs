@@ -1,8 +1,8 @@
 //! Tests with the controllers of a cluster: always in a simulated one, and also in a real one if `PICKET_TEST_KUBECONFIG` names an
 //! administrator's kubeconfig. The real cluster needs Picket's manifests. The tests create their own namespaces there and delete them.
 
-use super::server_tests::SimulatedServer;
 use super::objects::{Kind, Mode, Objects as _};
+use super::server_tests::SimulatedServer;
 use super::{ApiObjects, Executor, rollout, stamp};
 use axum::http::Request;
 use futures::StreamExt as _;
@@ -49,8 +49,14 @@ impl Fixture {
         let admin = client_of(kubeconfig, None).await;
         let service = ServiceId::new("real", format!("picket-live-{name}").as_str(), "cart");
         let path = "/api/v1/namespaces/picket/serviceaccounts/actuator/token";
-        let (code, token) =
-            send_request(&admin, "POST", path, JSON, &json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}})).await;
+        let (code, token) = send_request(
+            &admin,
+            "POST",
+            path,
+            JSON,
+            &json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}),
+        )
+        .await;
         assert_eq!(code, 201, "are picket's manifests applied? {token}");
         let token = token["status"]["token"].as_str().unwrap().to_owned();
         let actuator = client_of(kubeconfig, Some(token)).await;

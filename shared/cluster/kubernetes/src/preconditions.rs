@@ -16,9 +16,7 @@ pub(super) async fn violation<O: Objects>(objects: &O, action: &Action, target: 
                 let is_paused = target.pointer("/spec/paused") == Some(&Value::Bool(true));
                 is_paused.then(|| "it is paused: no pod would change until `kubectl rollout resume`".to_owned())
             }
-            Precondition::NoForeignRollout => {
-                rollout::is_foreign(target).then(|| "another client's rollout is in progress".to_owned())
-            }
+            Precondition::NoForeignRollout => rollout::is_foreign(target).then(|| "another client's rollout is in progress".to_owned()),
             Precondition::NotAutoscaled => {
                 let by = autoscaler_of(objects, action).await?;
                 let bound = match action.remediation {
@@ -111,7 +109,10 @@ async fn list_related<O: Objects>(objects: &O, kind: Kind, namespace: &str) -> P
     objects.list(kind, Some(namespace)).await.map_err(|error| match error {
         PortError::Refused { why, .. } => {
             tracing::debug!(%why, namespace, kind = kind.plural(), "cannot list the target's related objects");
-            PortError::refused(format!("listing the {} of namespace {namespace}", kind.plural()), format!("the actuator's role differs from deploy/kubernetes/rbac.yaml: it lacks `list {}`", kind.plural()))
+            PortError::refused(
+                format!("listing the {} of namespace {namespace}", kind.plural()),
+                format!("the actuator's role differs from deploy/kubernetes/rbac.yaml: it lacks `list {}`", kind.plural()),
+            )
         }
         other => other,
     })

@@ -137,7 +137,11 @@ mod tests {
         assert!(message.contains("ResourceQuota team allows 20 of count/pods"), "{message}");
         assert!(full(json!({"memory": "8Gi"}), json!({"memory": "7500Mi"})).is_some());
         assert!(full(json!({"cpu": "8"}), json!({})).is_some(), "not counted yet");
-        assert_eq!(full(json!({"services": "1", "limits.memory": "lots"}), json!({"services": "1"})), None, "unrelated and invalid limits are ignored");
+        assert_eq!(
+            full(json!({"services": "1", "limits.memory": "lots"}), json!({"services": "1"})),
+            None,
+            "unrelated and invalid limits are ignored"
+        );
         let exactly = [("requests.cpu", 0.2 + 0.1 - 0.1)].into();
         let hundreds = quota(&json!({"hard": {"cpu": "300m"}}), &json!({"cpu": "100m"}));
         assert_eq!(exceeded(&[hundreds], &after, &exactly), None, "an exact fit is allowed");

@@ -1,8 +1,8 @@
 //! Tests that `docs/kubernetes-api.md` contains every request that Picket sends to an API server, and that the shipped roles grant exactly
 //! these requests.
 
-use super::server_tests::SimulatedServer;
 use super::conformance::{self, TestCluster as _};
+use super::server_tests::SimulatedServer;
 use super::{FollowedReader, KubernetesReader};
 use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};

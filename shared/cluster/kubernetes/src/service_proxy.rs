@@ -79,8 +79,9 @@ impl ApiObjects {
             let response = client.send(request.map(kube::client::Body::from)).await?;
             let status = response.status().as_u16();
             let body = axum::body::to_bytes(Body::new(response.into_body()), bytes_max).await;
-            let body = body
-                .map_err(|error| RequestError::Unknown(format!("its response cannot be read, or is longer than {bytes_max} bytes: {error}")))?;
+            let body = body.map_err(|error| {
+                RequestError::Unknown(format!("its response cannot be read, or is longer than {bytes_max} bytes: {error}"))
+            })?;
             match refusal_of_api_server(status, &body) {
                 Some(message) => Err(RequestError::Status { code: status, message }),
                 None => Ok((status, body.to_vec())),

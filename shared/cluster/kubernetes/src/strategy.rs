@@ -21,7 +21,10 @@ pub(super) fn max_unavailable(deployment: &Value) -> Option<u32> {
         Some(_) => return None,
     }
     let of = |field: &str| {
-        let declared = deployment.pointer("/spec/strategy/rollingUpdate").and_then(|rolling| rolling.get(field)).filter(|declared| !declared.is_null());
+        let declared = deployment
+            .pointer("/spec/strategy/rollingUpdate")
+            .and_then(|rolling| rolling.get(field))
+            .filter(|declared| !declared.is_null());
         declared.map_or(Some(Share::Percent(DEFAULT_PERCENT)), Share::read)
     };
     let (unavailable, surge) = (of("maxUnavailable")?.rounded_down(replicas), of("maxSurge")?.rounded_up(replicas));

@@ -140,7 +140,8 @@ impl DistributedLocks {
             "must be 1 to 200 letters, digits and / - . _ : without a slash at the end",
         );
         must((100..=10_000).contains(&self.call_timeout.ms()), "call_timeout", "must be between 100ms and 10s");
-        let etcd_ok = |url: &String| strip_scheme(url, &["http://", "https://"]).is_some_and(|place| !place.trim_end_matches('/').contains('/'));
+        let etcd_ok =
+            |url: &String| strip_scheme(url, &["http://", "https://"]).is_some_and(|place| !place.trim_end_matches('/').contains('/'));
         must(!self.etcd.endpoints.is_empty(), "etcd.endpoints", "name at least one http://HOST:PORT or https://HOST:PORT");
         must(
             self.etcd.endpoints.iter().all(etcd_ok),

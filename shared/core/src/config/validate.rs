@@ -92,7 +92,11 @@ impl Config {
             "safety.policies.cooldown_window_minutes",
             "must be between 1 and 1440 (I5)",
         );
-        must(self.safety.remediation.idempotency, "safety.remediation.idempotency", "must be true: each action must take effect at most once (I6)");
+        must(
+            self.safety.remediation.idempotency,
+            "safety.remediation.idempotency",
+            "must be true: each action must take effect at most once (I6)",
+        );
         must(
             self.safety.remediation.auto_rollback_on_degradation,
             "safety.remediation.auto_rollback_on_degradation",

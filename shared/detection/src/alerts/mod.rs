@@ -8,7 +8,7 @@ mod tests;
 
 use crate::service::ServiceState;
 use heartbeat::Heartbeat;
-use meaning::{is_heartbeat, symptom_of, object_labels};
+use meaning::{is_heartbeat, object_labels, symptom_of};
 use nodes::FailedNode;
 use picket_core::alert::{ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -161,7 +161,8 @@ impl Alerts {
             let key = (alert.service.clone(), alert.symptom, alert.object.clone());
             grouped.entry(key).and_modify(|known| join(known, alert, now)).or_insert_with(|| anomaly(alert, now));
         }
-        grouped.into_values()
+        grouped
+            .into_values()
             .chain(self.heartbeats.iter().filter_map(|((cluster, name), heartbeat)| missing_heartbeat(cluster, name, heartbeat, now)))
             .collect()
     }

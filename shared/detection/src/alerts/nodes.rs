@@ -36,11 +36,16 @@ impl FailedNode {
 }
 
 /// Marks the alerts that failed nodes have caused.
-pub(super) fn mark<'a>(alerts: impl Iterator<Item = &'a mut FiringAlert>, nodes: &[FailedNode], services: &BTreeMap<ServiceId, ServiceState>) {
+pub(super) fn mark<'a>(
+    alerts: impl Iterator<Item = &'a mut FiringAlert>,
+    nodes: &[FailedNode],
+    services: &BTreeMap<ServiceId, ServiceState>,
+) {
     if nodes.is_empty() {
         return;
     }
-    let mut alerts: Vec<&mut FiringAlert> = alerts.filter(|alert| alert.can_result_from_node_failure() && alert.taken_down_by.is_none()).collect();
+    let mut alerts: Vec<&mut FiringAlert> =
+        alerts.filter(|alert| alert.can_result_from_node_failure() && alert.taken_down_by.is_none()).collect();
     let mut down: BTreeMap<ServiceId, ServiceId> = BTreeMap::new();
     for alert in &mut alerts {
         alert.taken_down_by = nodes.iter().find(|node| has_taken_down(node, alert, services)).map(|node| node.id.clone());

@@ -122,7 +122,10 @@ impl<'a> Blame<'a> {
         }
         let waits = |a: &Anomaly| {
             a.symptom == Symptom::DependencyLatencyHigh
-                && a.peer.as_ref().and_then(|p| self.anomaly_of(p, Symptom::LatencyHigh)).is_some_and(|own| a.value > EXCESS_LATENCY_FACTOR * own.value)
+                && a.peer
+                    .as_ref()
+                    .and_then(|p| self.anomaly_of(p, Symptom::LatencyHigh))
+                    .is_some_and(|own| a.value > EXCESS_LATENCY_FACTOR * own.value)
         };
         if entry.anomalies.iter().copied().any(waits) {
             return true;
@@ -139,7 +142,8 @@ impl<'a> Blame<'a> {
         let served = by_callees.map(|a| a.value).fold(0.0, f64::max);
         let own = self.anomaly_of(service, Symptom::ErrorRateHigh).is_some_and(|a| more(calls.max(served), a.value));
         // Only callees with anomalies of their own can be compared.
-        let between = failed_calls.filter(|a| a.peer.as_ref().is_some_and(|p| self.by_service.contains_key(p))).any(|a| more(served, a.value));
+        let between =
+            failed_calls.filter(|a| a.peer.as_ref().is_some_and(|p| self.by_service.contains_key(p))).any(|a| more(served, a.value));
         own || between
     }
 

@@ -1,8 +1,8 @@
 //! Opens, updates, merges, reopens and resolves incidents.
 
 use super::blame::Blame;
-use super::nodes::{is_node, assign_node_roots};
-use super::symptoms::{Role, agent, is_about_peer, name, role, rank};
+use super::nodes::{assign_node_roots, is_node};
+use super::symptoms::{Role, agent, is_about_peer, name, rank, role};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::graph::ServiceGraph;
@@ -240,7 +240,14 @@ impl Correlator {
     }
 
     /// Adds an anomaly to the incident of a cause that has just recovered, and returns true if it did. Callers recover later than the cause, so their anomalies may open a separate incident only after the quiet period.
-    fn join_recovering_incident(&mut self, anomaly: &Anomaly, root: &ServiceId, graph: &ServiceGraph, seen: Timestamp, now: Timestamp) -> bool {
+    fn join_recovering_incident(
+        &mut self,
+        anomaly: &Anomaly,
+        root: &ServiceId,
+        graph: &ServiceGraph,
+        seen: Timestamp,
+        now: Timestamp,
+    ) -> bool {
         if self.open.iter().any(|o| o.subject.is_none() && &o.incident.service == root) {
             return false;
         }

@@ -10,7 +10,7 @@ mod unattributed;
 
 pub(crate) use owners::{template_of, template_of_set};
 pub(crate) use subject::{OTHER_OBJECT, is_other_object, subject};
-pub use unattributed::{UnattributedSignals, Unattributed};
+pub use unattributed::{Unattributed, UnattributedSignals};
 pub(crate) use unattributed::{UnattributedCounter, sender};
 
 use index::{Index, Lookup};
@@ -131,7 +131,11 @@ impl Directory {
         }
         // The observer has not reported this pod yet.
         let guessed = owners::of_pod(cluster, namespace, resource.pod.as_ref().filter(|_| !self.is_empty())?);
-        if self.known.contains_key(&guessed) { Some(guessed) } else { self.names.within(namespace, name_without_kind(&guessed)).one().cloned() }
+        if self.known.contains_key(&guessed) {
+            Some(guessed)
+        } else {
+            self.names.within(namespace, name_without_kind(&guessed)).one().cloned()
+        }
     }
 
     fn of_pod(&self, resource: &Resource) -> Option<&ServiceId> {

@@ -73,7 +73,12 @@ impl UnattributedCounter {
 
     pub(crate) fn all(&self) -> impl Iterator<Item = UnattributedSignals> {
         let counts = self.counts.iter();
-        counts.map(|((sender, reason), (signals, last))| UnattributedSignals { sender: sender.clone(), reason: *reason, signals: *signals, last: *last })
+        counts.map(|((sender, reason), (signals, last))| UnattributedSignals {
+            sender: sender.clone(),
+            reason: *reason,
+            signals: *signals,
+            last: *last,
+        })
     }
 }
 

@@ -52,7 +52,10 @@ impl Containers {
 
     pub fn convert(&mut self, sample: &Sample<'_>, what: OfContainer, points: &mut Vec<MetricPoint>) {
         // cAdvisor also exports series for whole pods, which have no container name, and for the container that holds a pod's network.
-        let (Some(pod), Some(container)) = (sample.object_label("pod"), sample.object_label("container").filter(|name| *name != "POD")) else { return };
+        let (Some(pod), Some(container)) = (sample.object_label("pod"), sample.object_label("container").filter(|name| *name != "POD"))
+        else {
+            return;
+        };
         let namespace = sample.object_label("namespace").unwrap_or_default();
         let mut resource = sample.resource(namespace, Some(pod));
         resource.node = sample.label("node").map(str::to_owned);

@@ -4,14 +4,14 @@
 //! together.
 
 mod containers;
-mod histograms;
 mod expiring_map;
+mod histograms;
 mod objects;
+mod replicas;
 mod sample;
 mod table;
 #[cfg(test)]
 mod tests;
-mod replicas;
 
 pub use table::{sampled_by_query, series_read};
 
@@ -20,9 +20,9 @@ use histograms::Histograms;
 use objects::Objects;
 use picket_core::signal::{MetricPoint, Signal};
 use picket_core::time::Timestamp;
+use replicas::ReplicaSelector;
 use sample::Sample;
 use table::{Conversion, rows};
-use replicas::ReplicaSelector;
 
 /// Time in ms without samples after which state is removed.
 const EXPIRY_MS: i64 = 600_000;

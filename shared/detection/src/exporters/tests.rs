@@ -112,7 +112,8 @@ fn counts_new_series_and_handles_restart() {
 fn uses_one_replica_until_it_is_silent() {
     let a = "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=a";
     let b = "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=b";
-    let times = |samples: &[(&str, i64, f64)]| converted(samples).iter().map(|l| l.split(' ').next().unwrap().to_owned()).collect::<Vec<_>>();
+    let times =
+        |samples: &[(&str, i64, f64)]| converted(samples).iter().map(|l| l.split(' ').next().unwrap().to_owned()).collect::<Vec<_>>();
     assert_eq!(times(&[(a, 30, 2.0), (b, 40, 2.0), (a, 60, 2.0), (b, 70, 2.0), (b, 100, 2.0), (b, 160, 2.0)]), ["30", "60", "160"]);
     // These servers share the targets among them.
     let other = "kube_deployment_spec_replicas namespace=shop deployment=web job=other prometheus_replica=b";

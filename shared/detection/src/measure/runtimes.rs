@@ -24,5 +24,8 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
             return runtimes.iter().any(|runtime| name.starts_with(runtime)).then_some(Mapping::Redundant);
         }
     };
-    Some(Mapping::Measure(measure, attribute(point, &["jvm.memory.pool.name", "v8js.heap.space.name", "dotnet.gc.heap.generation", "type"])))
+    Some(Mapping::Measure(
+        measure,
+        attribute(point, &["jvm.memory.pool.name", "v8js.heap.space.name", "dotnet.gc.heap.generation", "type"]),
+    ))
 }

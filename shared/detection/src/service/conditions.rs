@@ -4,7 +4,7 @@ use super::container::Container;
 use super::latest::{Latest, Share};
 use super::{Detection, ServiceState};
 use crate::forecast;
-use crate::series::{SeriesKind, Series};
+use crate::series::{Series, SeriesKind};
 use crate::settings::DetectionSettings;
 use crate::suppress::Gate;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};

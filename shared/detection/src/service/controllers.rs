@@ -7,9 +7,9 @@ use picket_core::signal::SecurityEvent;
 /// An activity that triggers Falco rules but is normal for some controllers.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 enum Activity {
-    ApiAccess,
-    SecretAccess,
-    NodeAccess,
+    CallsApi,
+    ReadsSecrets,
+    ManagesNodes,
 }
 
 /// Classification of a security event.
@@ -31,79 +31,76 @@ struct Controller {
     activities: &'static [Activity],
 }
 
-use Activity::{ApiAccess, SecretAccess, NodeAccess};
+use Activity::{CallsApi, ManagesNodes, ReadsSecrets};
 
 const CONTROLLERS: [Controller; 10] = [
     Controller {
         namespaces: &["cert-manager"],
         images: &["jetstack/cert-manager-controller", "jetstack/cert-manager-cainjector", "jetstack/cert-manager-webhook"],
         accounts: &["cert-manager", "cert-manager-cainjector", "cert-manager-webhook"],
-        activities: &[ApiAccess, SecretAccess],
+        activities: &[CallsApi, ReadsSecrets],
     },
     Controller {
         namespaces: &["velero"],
         images: &["velero/velero"],
         accounts: &["velero", "velero-server"],
-        activities: &[ApiAccess, SecretAccess, NodeAccess],
+        activities: &[CallsApi, ReadsSecrets, ManagesNodes],
     },
     Controller {
         namespaces: &["kured", "kube-system"],
         images: &["kubereboot/kured", "weaveworks/kured"],
         accounts: &["kured"],
-        activities: &[ApiAccess, NodeAccess],
+        activities: &[CallsApi, ManagesNodes],
     },
     Controller {
         namespaces: &["monitoring", "prometheus"],
         images: &["prometheus-operator/prometheus-operator", "prometheus-operator/prometheus-config-reloader"],
         accounts: &["prometheus-operator", "kube-prometheus-stack-operator"],
-        activities: &[ApiAccess, SecretAccess],
+        activities: &[CallsApi, ReadsSecrets],
     },
     Controller {
         namespaces: &["monitoring", "prometheus"],
         images: &["prometheus/node-exporter"],
         accounts: &["node-exporter", "prometheus-node-exporter"],
-        activities: &[NodeAccess],
+        activities: &[ManagesNodes],
     },
     Controller {
         namespaces: &["external-secrets"],
         images: &["external-secrets/external-secrets"],
         accounts: &["external-secrets"],
-        activities: &[ApiAccess, SecretAccess],
+        activities: &[CallsApi, ReadsSecrets],
     },
     Controller {
         namespaces: &["argocd"],
         images: &["argoproj/argocd"],
         accounts: &["argocd-application-controller", "argocd-server", "argocd-repo-server"],
-        activities: &[ApiAccess, SecretAccess],
+        activities: &[CallsApi, ReadsSecrets],
     },
     Controller {
         namespaces: &["flux-system"],
         images: &["fluxcd/source-controller", "fluxcd/kustomize-controller", "fluxcd/helm-controller", "fluxcd/notification-controller"],
         accounts: &["source-controller", "kustomize-controller", "helm-controller", "notification-controller"],
-        activities: &[ApiAccess, SecretAccess],
+        activities: &[CallsApi, ReadsSecrets],
     },
     Controller {
         namespaces: &["kube-system", "calico-system", "tigera-operator"],
         images: &["cilium/cilium", "calico/node", "tigera/operator"],
         accounts: &["cilium", "calico-node", "tigera-operator"],
-        activities: &[ApiAccess, NodeAccess],
+        activities: &[CallsApi, ManagesNodes],
     },
     Controller {
         namespaces: &["falco"],
         images: &["falcosecurity/falco", "falcosecurity/falco-no-driver"],
         accounts: &["falco"],
-        activities: &[ApiAccess, NodeAccess],
+        activities: &[CallsApi, ManagesNodes],
     },
 ];
 
 /// The Falco rules that each activity triggers.
 const RULES: [(Activity, &[&str]); 3] = [
+    (CallsApi, &["Contact K8S API Server From Container", "K8s Serviceaccount Created", "K8s ConfigMap Created", "K8s ConfigMap Deleted"]),
     (
-        ApiAccess,
-        &["Contact K8S API Server From Container", "K8s Serviceaccount Created", "K8s ConfigMap Created", "K8s ConfigMap Deleted"],
-    ),
-    (
-        SecretAccess,
+        ReadsSecrets,
         &[
             "Read sensitive file untrusted",
             "Read sensitive file trusted after startup",
@@ -117,7 +114,7 @@ const RULES: [(Activity, &[&str]); 3] = [
         ],
     ),
     (
-        NodeAccess,
+        ManagesNodes,
         &[
             "Launch Privileged Container",
             "Launch Sensitive Mount Container",
@@ -135,10 +132,11 @@ const RULES: [(Activity, &[&str]); 3] = [
 
 /// Classifies an event by whether its activity is normal for the workload.
 pub(super) fn classify(event: &SecurityEvent) -> Classification {
-    let activity = RULES.iter().find(|(_, rules)| rules.iter().any(|rule| rule.eq_ignore_ascii_case(&event.rule))).map(|(activity, _)| *activity);
+    let activity =
+        RULES.iter().find(|(_, rules)| rules.iter().any(|rule| rule.eq_ignore_ascii_case(&event.rule))).map(|(activity, _)| *activity);
     let who = Identity::of(event);
     let known = CONTROLLERS.iter().find(|controller| who.is(controller)).map(|controller| controller.activities);
-    match known.or_else(|| who.is_operator().then_some(&[ApiAccess][..])) {
+    match known.or_else(|| who.is_operator().then_some(&[CallsApi][..])) {
         None => Classification::Unknown,
         Some(activities) if activity.is_some_and(|activity| activities.contains(&activity)) => Classification::Expected,
         Some(_) => Classification::Unusual,
@@ -213,8 +211,15 @@ mod tests {
         assert_eq!(judged("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]), Classification::Expected);
         assert_eq!(judged("cert-manager", reads, &[]), Classification::Unknown, "the namespace alone is not enough");
         assert_eq!(judged("shop", reads, &[image]), Classification::Unknown, "an image can be borrowed");
-        assert_eq!(judged("cert-manager", reads, &[("container.image.repository", "evil/cert-manager-controller")]), Classification::Unknown);
-        assert_eq!(judged("cert-manager", "Launch Privileged Container", &[image]), Classification::Unusual, "cert-manager needs no privileges");
+        assert_eq!(
+            judged("cert-manager", reads, &[("container.image.repository", "evil/cert-manager-controller")]),
+            Classification::Unknown
+        );
+        assert_eq!(
+            judged("cert-manager", "Launch Privileged Container", &[image]),
+            Classification::Unusual,
+            "cert-manager needs no privileges"
+        );
     }
 
     #[test]

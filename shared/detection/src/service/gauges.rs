@@ -121,21 +121,23 @@ impl ServiceState {
         for gauge in self.gauges.values_mut() {
             gauge.close(now, settings, records);
         }
-        let reported = self.gauges.iter().filter_map(|(name, gauge)| Some((name, gauge.reported.filter(|reported| now <= reported.until)?)));
-        reported.map(|(name, reported)| {
-            let direction = if reported.value >= reported.usual { Direction::Up } else { Direction::Down };
-            let mut found = self.detection(Symptom::MetricUnusual, DetectorKind::Baseline, name, reported.score, direction);
-            found.anomaly = Anomaly {
-                value: reported.value,
-                expected: reported.usual,
-                onset: reported.at,
-                last_seen: reported.at,
-                object: Some(name.clone()),
-                ..found.anomaly
-            };
-            found
-        })
-        .collect()
+        let reported =
+            self.gauges.iter().filter_map(|(name, gauge)| Some((name, gauge.reported.filter(|reported| now <= reported.until)?)));
+        reported
+            .map(|(name, reported)| {
+                let direction = if reported.value >= reported.usual { Direction::Up } else { Direction::Down };
+                let mut found = self.detection(Symptom::MetricUnusual, DetectorKind::Baseline, name, reported.score, direction);
+                found.anomaly = Anomaly {
+                    value: reported.value,
+                    expected: reported.usual,
+                    onset: reported.at,
+                    last_seen: reported.at,
+                    object: Some(name.clone()),
+                    ..found.anomaly
+                };
+                found
+            })
+            .collect()
     }
 }
 

@@ -3,7 +3,7 @@
 use super::container::Container;
 use super::gauges::series_of;
 use super::pod::{Pod, sender};
-use super::{RecentEvent, OBJECTS_MAX, POD_EXPIRY_MS, PODS_MAX, SeriesKey, ServiceState, Volume};
+use super::{OBJECTS_MAX, POD_EXPIRY_MS, PODS_MAX, RecentEvent, SeriesKey, ServiceState, Volume};
 use crate::changes::{ChangeLog, attribute};
 use crate::measure::{Meaning, Measure, Reading, is_error, meaning};
 use crate::settings::DetectionSettings;

@@ -9,7 +9,7 @@ use crate::series::Series;
 use crate::settings::DetectionSettings;
 use crate::use_summary::UseSummary;
 use picket_core::foreign::LastWrites;
-use picket_core::ports::{Readings, PeakRatios};
+use picket_core::ports::{PeakRatios, Readings};
 use picket_core::time::Timestamp;
 
 /// The latest values are compared with the peak of this period, in ms. It covers at least `PEAK_REPORTS` reports.
@@ -27,8 +27,9 @@ impl ServiceState {
     /// most memory. Proxies and other helpers beside a program are small.
     pub(super) fn main_container(&self) -> String {
         let all = || self.pods.values().flat_map(|pod| &pod.containers).filter(|(name, _)| !name.is_empty());
-        let order =
-            |c: &Container| (c.restarted_at().filter(|at| self.last_seen.since_ms(*at) <= RECENT_RESTART_MS), c.memory.value().unwrap_or(0.0));
+        let order = |c: &Container| {
+            (c.restarted_at().filter(|at| self.last_seen.since_ms(*at) <= RECENT_RESTART_MS), c.memory.value().unwrap_or(0.0))
+        };
         let main = all().max_by(|(_, a), (_, b)| {
             let ((a_ended, a_bytes), (b_ended, b_bytes)) = (order(a), order(b));
             a_ended.cmp(&b_ended).then(a_bytes.total_cmp(&b_bytes))

@@ -2,10 +2,10 @@
 
 use super::calls::{Calls, Sample};
 use super::latest::Share;
-use super::{Detection, POD_EXPIRY_MS, NoveltyRecords, SeriesKey, ServiceState};
+use super::{Detection, NoveltyRecords, POD_EXPIRY_MS, SeriesKey, ServiceState};
 use crate::cadence::is_due;
 use crate::joint::Features;
-use crate::series::{SeriesKind, Series};
+use crate::series::{Series, SeriesKind};
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
@@ -81,7 +81,13 @@ impl ServiceState {
         if has_features && let Some(unusual) = self.joint.observe(now, features, quiet, settings) {
             // This score is not in standard deviations. Scale it to stay below the baselines' threshold.
             let score = 3.0 * f64::from(unusual.score);
-            found.push(self.detection(Symptom::JointlyUnusual, DetectorKind::IsolationForest, "features taken together", score, Direction::Up));
+            found.push(self.detection(
+                Symptom::JointlyUnusual,
+                DetectorKind::IsolationForest,
+                "features taken together",
+                score,
+                Direction::Up,
+            ));
             if let Some(last) = found.last_mut() {
                 let a = &mut last.anomaly;
                 (a.value, a.expected) = (f64::from(unusual.score), f64::from(unusual.threshold));

@@ -169,7 +169,8 @@ impl StreamDetector {
     #[must_use]
     pub fn bytes(&self) -> usize {
         let Members { levels, envelope, seasonal, .. } = &self.members;
-        let envelope = envelope.as_deref().map_or(0, |e| size_of_val(e) + e.visited.heap_bytes() + e.highest.heap_bytes() + e.lowest.heap_bytes());
+        let envelope =
+            envelope.as_deref().map_or(0, |e| size_of_val(e) + e.visited.heap_bytes() + e.highest.heap_bytes() + e.lowest.heap_bytes());
         let seasonal = seasonal.as_deref().map_or(0, |s| size_of_val(s) + s.visited.heap_bytes());
         size_of_val(self) + levels.visited.heap_bytes() + envelope + seasonal + self.gate.heap_bytes()
     }

@@ -39,7 +39,8 @@ pub fn problem(workload: &Subject, group: &Group<'_>, inventory: &Inventory, war
         return found(Reason::JobFailed, impact, &what, next, since, log);
     }
     let context = PodContext { inventory, warnings, namespace: &workload.namespace, has_enough_pods: false, now };
-    let stuck = own.iter().filter(|pod| !pod.is_finished()).filter_map(|pod| check_pod(pod, &context)).min_by_key(|finding| finding.reason)?;
+    let stuck =
+        own.iter().filter(|pod| !pod.is_finished()).filter_map(|pod| check_pod(pod, &context)).min_by_key(|finding| finding.reason)?;
     let next = format!("See its events: kubectl -n {} describe pod {}", workload.namespace, stuck.pod.name);
     found(stuck.reason, Impact::Down, &format!("Job {}: {}", key.1, stuck.what), next, stuck.since, None)
 }

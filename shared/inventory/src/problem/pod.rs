@@ -173,8 +173,11 @@ fn crashed(container: &Container, last: &Terminated) -> (Reason, String) {
     let Container { name, memory_limit, .. } = container;
     let times = if container.restarts == 0 { String::new() } else { format!(" ({})", counted(container.restarts as usize, "restart")) };
     if last.reason == "OOMKilled" {
-        let limit =
-            if memory_limit.is_empty() { "memory than was available".to_owned() } else { format!("than its memory limit of {memory_limit}") };
+        let limit = if memory_limit.is_empty() {
+            "memory than was available".to_owned()
+        } else {
+            format!("than its memory limit of {memory_limit}")
+        };
         return (Reason::OutOfMemory, format!("container {name} used more {limit} and was killed{times}"));
     }
     let how = match last.exit_code {

@@ -2,7 +2,7 @@
 //! Rollouts), and the ReplicaSets that belong to them.
 
 use super::{ConfigSources, Owner, Record, created, images};
-use crate::fields::{Condition, condition, count, text, texts, boolean};
+use crate::fields::{Condition, boolean, condition, count, text, texts};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //! certificates.
 
 use super::{Record, created};
-use crate::fields::{Condition, condition, count, list, owned, text, texts, time, boolean};
+use crate::fields::{Condition, boolean, condition, count, list, owned, text, texts, time};
 use picket_core::quantity;
 use picket_core::time::Timestamp;
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! Jobs and the CronJobs that start them.
 
 use super::{Owner, Record, created};
-use crate::fields::{Condition, condition, count, time, boolean};
+use crate::fields::{Condition, boolean, condition, count, time};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 

@@ -3,17 +3,17 @@
 
 mod config;
 mod controller;
+mod dependencies;
 mod event;
 mod job;
 mod pod;
-mod dependencies;
 
 pub use config::{ConfigMap, ConfigSources};
 pub use controller::{Controller, ReplicaSet};
+pub use dependencies::{Autoscaler, Certificate, Claim, EndpointSlice, Node, Quota, Service};
 pub use event::Event;
 pub use job::{CronJob, Job};
 pub use pod::{Container, Pod, State, Terminated};
-pub use dependencies::{Autoscaler, Certificate, Claim, EndpointSlice, Node, Quota, Service};
 
 use crate::fields::{list, owned, time};
 use picket_core::time::Timestamp;

@@ -2,7 +2,7 @@
 
 use super::{ConfigSources, Owner, Record, created};
 use crate::Kind;
-use crate::fields::{Condition, condition, count, list, owned, text, time, boolean};
+use crate::fields::{Condition, boolean, condition, count, list, owned, text, time};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use super::records::{START, decisions, entry, incident};
 use super::{documents, open};
-use crate::{Batch, DecisionQuery, IncidentQuery, StoredDecision, NEWEST, Retention, Store};
+use crate::{Batch, DecisionQuery, IncidentQuery, NEWEST, Retention, Store, StoredDecision};
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
 use picket_core::ledger::EntryState;

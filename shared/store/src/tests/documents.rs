@@ -2,7 +2,7 @@
 
 use super::open;
 use super::records::START;
-use crate::{Answer, Confirmation, Journal, StoreOwner, NEWEST, Question, Retention, Store, TeamDocument, supports};
+use crate::{Answer, Confirmation, Journal, NEWEST, Question, Retention, Store, StoreOwner, TeamDocument, supports};
 use picket_core::ids::{DocumentId, Principal};
 use picket_core::time::Timestamp;
 use picket_diagnosis::team::{FoundPassage, ShortVector, TeamPassage, read};

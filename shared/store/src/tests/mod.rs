@@ -7,7 +7,7 @@ pub mod records;
 mod redaction;
 mod server;
 
-use crate::{AnyStore, NEWEST, StoreLocation, PostgresSettings, PostgresStore, SqliteStore, Store as _};
+use crate::{AnyStore, NEWEST, PostgresSettings, PostgresStore, SqliteStore, Store as _, StoreLocation};
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
 use server::PostgresServer;

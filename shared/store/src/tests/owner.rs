@@ -3,7 +3,7 @@
 use super::open;
 use super::records::{START, entry, incident};
 use super::server::PostgresServer;
-use crate::{Answer, Follower, Journal, StoreOwner, Question, Retention, SqliteStore, Store};
+use crate::{Answer, Follower, Journal, Question, Retention, SqliteStore, Store, StoreOwner};
 use picket_core::action::Digest;
 use picket_core::coordination::{Answer as Decided, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage};
 use picket_core::ids::RequestId;

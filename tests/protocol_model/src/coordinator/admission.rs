@@ -1,10 +1,10 @@
 //! From a proposal to a permit: propose, approve, refresh, queue, preempt and expire.
 
 use super::entries::{blank, permit, scopes_free, step, step_with};
-use super::limits::{budget_allows, cooldown_allows, facts_allow, check_budget, can_permit_undo};
+use super::limits::{budget_allows, can_permit_undo, check_budget, cooldown_allows, facts_allow};
 use super::{Entry, Holder};
 use crate::id::Id;
-use crate::ledger::{Event, EntryState};
+use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
 use crate::setup::{ACTS, Phase, SCOPES, SLOTS, Setup, is_undo};
 use crate::state::State;
@@ -57,7 +57,8 @@ fn target_is_busy(setup: &Setup, s: &State, slot: u8) -> bool {
     let targets = setup.act(slot).writes;
     (0..SLOTS as u8).filter(|other| *other as usize % ACTS != slot as usize % ACTS).any(|other| {
         s.coordinator.entries[other as usize].is_some_and(|e| {
-            (e.state.is_unresolved() && (e.state != EntryState::Indeterminate || setup.rules.has(Rule::M12)) || e.state == EntryState::Observing)
+            (e.state.is_unresolved() && (e.state != EntryState::Indeterminate || setup.rules.has(Rule::M12))
+                || e.state == EntryState::Observing)
                 && setup.act(other).writes.iter().any(|t| targets.contains(t))
         })
     })

@@ -1,12 +1,12 @@
 //! Claims, where all conditions are checked for the last time.
 
-use super::admission::{is_approved, is_severe, is_guarded, is_blocked_by_stop, needs_approval};
+use super::admission::{is_approved, is_blocked_by_stop, is_guarded, is_severe, needs_approval};
 use super::entries::{find, step_with};
-use super::limits::{TTL, budget_allows, cooldown_allows, facts_allow, has_unresolved_in_group, check_budget};
+use super::limits::{TTL, budget_allows, check_budget, cooldown_allows, facts_allow, has_unresolved_in_group};
 use super::{Claim, Entry, Holder};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, EntryState};
+use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
 use crate::setup::{Phase, SCOPES, SINKS, Setup, is_undo};
 use crate::sink::Reading;
@@ -60,7 +60,8 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
     let undo_allowed = is_undo(slot) && s.coordinator.keep_undos;
     s.broken.record_if(Invariant::Stop, is_undo(slot) && s.coordinator.stopped && s.truth.undos_withheld);
     let stopped = (s.coordinator.stopped && !undo_allowed) || entry.stop_epoch != stop_epoch;
-    s.broken.record_if(Invariant::I9, twice || stopped || entry.id.restore_epoch != id.restore_epoch || entry.state != EntryState::Permitted);
+    s.broken
+        .record_if(Invariant::I9, twice || stopped || entry.id.restore_epoch != id.restore_epoch || entry.state != EntryState::Permitted);
     if setup.bounds.readings > 0 {
         s.broken.record_if(Invariant::I11, s.coordinator.facts.is_none_or(|f| clock - f.read_at > TTL));
     }

@@ -4,7 +4,7 @@ use super::admission::is_guarded;
 use super::{Entry, Holder};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, EntryState, next};
+use crate::ledger::{EntryState, Event, next};
 use crate::rules::Rule;
 use crate::setup::{SCOPES, Setup, is_undo, parent_of};
 use crate::state::State;
@@ -174,7 +174,8 @@ pub fn settle(setup: &Setup, s: &mut State, slot: u8, reserved: bool) {
 
 /// The result of an undo decides the state of its parent.
 fn update_parent(setup: &Setup, s: &mut State, parent: u8, child: EntryState) {
-    let ended = matches!(child, EntryState::Denied | EntryState::Expired | EntryState::Cancelled | EntryState::Failed | EntryState::Indeterminate);
+    let ended =
+        matches!(child, EntryState::Denied | EntryState::Expired | EntryState::Cancelled | EntryState::Failed | EntryState::Indeterminate);
     match &mut s.coordinator.entries[parent as usize] {
         Some(settled) if settled.state == EntryState::Settled => {
             settled.pages |= ended && setup.rules.has(Rule::LateHarmPages);

@@ -4,7 +4,7 @@ use super::entries::{find, step_with};
 use super::{Entry, undo};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, EntryState};
+use crate::ledger::{EntryState, Event};
 use crate::message::Grade;
 use crate::rules::Rule;
 use crate::setup::{Setup, is_undo};

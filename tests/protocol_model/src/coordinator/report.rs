@@ -4,7 +4,7 @@ use super::entries::{find, reserves, settle, step_with};
 use super::undo;
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, EntryState};
+use crate::ledger::{EntryState, Event};
 use crate::message::Verdict;
 use crate::rules::Rule;
 use crate::setup::Setup;
@@ -71,7 +71,8 @@ fn confirm_fence(setup: &Setup, s: &mut State, id: Id) -> bool {
 
 /// `act_deadline` passes without a report.
 pub fn deadline(setup: &Setup, s: &mut State, slot: u8) -> bool {
-    s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Claimed) && step_with(setup, s, slot, Event::CannotTell, |_| {})
+    s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Claimed)
+        && step_with(setup, s, slot, Event::CannotTell, |_| {})
 }
 
 /// A person resolves an unknown outcome.

@@ -4,7 +4,7 @@ use super::entries::{is_waiting_for_fence, step};
 use crate::invariant::Invariant;
 use crate::ledger::Event;
 use crate::rules::Rule;
-use crate::setup::{AGENTS, RESTORE_EPOCHS, Phase, SLOTS, Setup, is_undo};
+use crate::setup::{AGENTS, Phase, RESTORE_EPOCHS, SLOTS, Setup, is_undo};
 use crate::state::State;
 
 /// Cancels all entries that are not claimed, except undos if `keep_undos` is true, and returns

@@ -4,7 +4,7 @@ use super::entries::{blank, find, permit, reserves, scopes_free, step};
 use super::limits::{budget_allows, is_read_after_release};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, EntryState};
+use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
 use crate::setup::{Setup, is_undo, undo_of};
 use crate::state::State;

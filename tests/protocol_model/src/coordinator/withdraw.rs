@@ -3,7 +3,7 @@
 use super::entries::{find, step};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{Event, EntryState};
+use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
 use crate::setup::{Setup, is_undo};
 use crate::state::State;

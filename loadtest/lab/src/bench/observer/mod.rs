@@ -6,13 +6,13 @@ mod metered;
 
 use anyhow::{Context as _, ensure};
 use ed25519_dalek::SigningKey;
-use metered::{NullBus, Metered};
+use metered::{Metered, NullBus};
 use picket_adapters::clock::RunClock;
+use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::config::Config;
 use picket_core::ids::Principal;
 use picket_detection::DetectionSettings;
 use picket_kubernetes::{ApiObjects, ClusterAccess, FollowedReader, KubernetesReader, client};
-use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_state_machine::InMemoryCoordinator;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -91,7 +91,10 @@ pub async fn run(options: &ObserverOptions) -> anyhow::Result<()> {
         let address = free_address()?;
         let mut server = spawn_child(options, *workloads, "--serve", address)?;
         let output = server.stdout.take().context("cannot read the API server's output")?;
-        ensure!(BufReader::new(output).lines().next_line().await?.is_some(), "the API server of {workloads} workloads exited during startup");
+        ensure!(
+            BufReader::new(output).lines().next_line().await?.is_some(),
+            "the API server of {workloads} workloads exited during startup"
+        );
         let observer = spawn_child(options, *workloads, "--observe", address)?.wait_with_output().await?;
         ensure!(observer.status.success(), "the observer of {workloads} workloads failed");
         reports.push(serde_json::from_slice::<ObserverReport>(&observer.stdout)?);

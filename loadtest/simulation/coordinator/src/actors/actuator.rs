@@ -3,9 +3,9 @@
 
 use super::fleet::{self, Refusal};
 use crate::client::Client;
+use crate::events::SimEvent;
 use crate::executor::{self, WORLD};
 use crate::finding::Kind;
-use crate::events::SimEvent;
 use crate::world::World;
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimRequest, ClaimedAction};

@@ -2,8 +2,8 @@
 //! sometimes forgets to, and sometimes uses expired tokens.
 
 use crate::client::Client;
-use crate::executor;
 use crate::events::SimEvent;
+use crate::executor;
 use picket_core::coordination::{Answer, Command, LeasePriority};
 use picket_core::ids::RequestId;
 use picket_core::scope::{FencingToken, Scope};

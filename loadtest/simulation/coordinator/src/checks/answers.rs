@@ -13,13 +13,15 @@ use std::collections::BTreeMap;
 pub fn check(history: &History, key: &SigningKey) -> Vec<Finding> {
     let mut found = retries(history);
     for call in &history.calls {
-        let (CallRequest::Submit { principal, request_id, .. }, Some((_, CallResult::Answered(answer)))) = (&call.asked, &call.ended) else {
+        let (CallRequest::Submit { principal, request_id, .. }, Some((_, CallResult::Answered(answer)))) = (&call.asked, &call.ended)
+        else {
             continue;
         };
         let Some(indexes) = history.indexes.get(&(principal.clone(), request_id.clone())) else { continue };
         let replies = || indexes.iter().filter_map(|index| history.log.get(index)).filter_map(|applied| applied.reply.as_ref());
         if !replies().any(|reply| matches_reply(reply, answer, key)) {
-            let detail = format!("{request_id} of {principal} received {answer:?}, but the log replied {:?}", replies().collect::<Vec<_>>());
+            let detail =
+                format!("{request_id} of {principal} received {answer:?}, but the log replied {:?}", replies().collect::<Vec<_>>());
             found.push(Finding::new(Kind::Linearizability, detail));
         }
     }
@@ -37,7 +39,8 @@ fn retries(history: &History) -> Vec<Finding> {
         if matches!(attributed.request.command, Command::Tick) || applied.reply.as_ref().is_none_or(is_provisional) {
             continue;
         }
-        let (first_index, first_reply) = *first.entry((&attributed.principal, &attributed.request.request_id)).or_insert((*index, &applied.reply));
+        let (first_index, first_reply) =
+            *first.entry((&attributed.principal, &attributed.request.request_id)).or_insert((*index, &applied.reply));
         if *first_reply != applied.reply {
             let detail = format!(
                 "{} of {} was answered {first_reply:?} at entry {first_index} and {:?} at entry {index}: it happened twice",

@@ -127,7 +127,15 @@ impl<'a> InvariantChecker<'a> {
     }
 
     /// Checks the effects of a command and records them. Must not be called for retries.
-    pub fn after(&mut self, index: u64, state: &State, attributed: &Attributed, before: PriorState, response: &Response, found: &mut Vec<Finding>) {
+    pub fn after(
+        &mut self,
+        index: u64,
+        state: &State,
+        attributed: &Attributed,
+        before: PriorState,
+        response: &Response,
+        found: &mut Vec<Finding>,
+    ) {
         let mut broken: Vec<(Invariant, String)> = Vec::new();
         match (&attributed.request.command, &response.answer) {
             (Command::AcquireLease { .. } | Command::QueueLease { .. }, Reply::Leased { tokens, expires_at, .. }) => {
@@ -172,7 +180,10 @@ impl<'a> InvariantChecker<'a> {
         if let (Some(shown), Reply::Done) = (before.consents_under, &response.answer)
             && shown != self.stop_epoch
         {
-            let why = format!("{:?} was accepted in stop epoch {}, but its sender saw epoch {shown}", attributed.request.command, self.stop_epoch);
+            let why = format!(
+                "{:?} was accepted in stop epoch {}, but its sender saw epoch {shown}",
+                attributed.request.command, self.stop_epoch
+            );
             broken.push((Invariant::I7, why));
         }
         if matches!(attributed.request.command, Command::Stop { keep_undos: true }) {
@@ -190,7 +201,8 @@ impl<'a> InvariantChecker<'a> {
         if matches!(attributed.request.command, Command::Stop { .. }) && stop.epoch > self.stop_epoch {
             // While STOP is set, another STOP can withdraw the permission for
             // undos, but never grant it.
-            self.undos_kept = matches!(attributed.request.command, Command::Stop { keep_undos: true }) && (!self.stopped || self.undos_kept);
+            self.undos_kept =
+                matches!(attributed.request.command, Command::Stop { keep_undos: true }) && (!self.stopped || self.undos_kept);
         }
         (self.stop_epoch, self.stopped) = (stop.epoch, stop.set);
         for (invariant, why) in broken {
@@ -225,7 +237,10 @@ impl<'a> InvariantChecker<'a> {
         let entries = state.entries(0);
         for (scope, token) in tokens {
             if let Some(held) = self.held.get(scope).filter(|held| held.until > now) {
-                broken.push((Invariant::I1, format!("{scope} goes to {} and is held by {} until {}", attributed.principal, held.by, held.until)));
+                broken.push((
+                    Invariant::I1,
+                    format!("{scope} goes to {} and is held by {} until {}", attributed.principal, held.by, held.until),
+                ));
             }
             let by_entry = entries.iter().find(|e| {
                 e.tokens.contains_key(scope)
@@ -233,7 +248,10 @@ impl<'a> InvariantChecker<'a> {
                         || matches!(e.state, EntryState::Permitted | EntryState::Indeterminate | EntryState::UndoFailed))
             });
             if let Some(entry) = by_entry {
-                broken.push((Invariant::I1, format!("{scope} goes to {} and is held by {} ({:?})", attributed.principal, entry.id, entry.state)));
+                broken.push((
+                    Invariant::I1,
+                    format!("{scope} goes to {} and is held by {} ({:?})", attributed.principal, entry.id, entry.state),
+                ));
             }
             self.check_token_increases(scope, *token, broken);
             let together = tokens.keys().cloned().collect();
@@ -305,14 +323,18 @@ impl<'a> InvariantChecker<'a> {
     fn check_claim(&self, state: &State, entry: &LedgerEntry, digest: &Digest, broken: &mut Vec<(Invariant, String)>) {
         let (now, id) = (state.now(), &entry.id);
         if self.claims.get(id).is_some_and(|n| *n > 1) || entry.state != EntryState::Permitted || entry.digest != *digest {
-            broken.push((Invariant::I9, format!("{id} was claimed in state {:?}; number of claims: {:?}", entry.state, self.claims.get(id))));
+            broken
+                .push((Invariant::I9, format!("{id} was claimed in state {:?}; number of claims: {:?}", entry.state, self.claims.get(id))));
         }
         match self.permitted.get(id) {
             None => broken.push((Invariant::I9, format!("{id} is claimed without a permit"))),
             Some((epoch, at)) => {
                 let may_go_on = is_undo(entry) && self.undos_kept;
                 if (self.stopped && !may_go_on) || *epoch != self.stop_epoch {
-                    broken.push((Invariant::I9, format!("{id} is claimed in stop epoch {}, but its permit is from epoch {epoch}", self.stop_epoch)));
+                    broken.push((
+                        Invariant::I9,
+                        format!("{id} is claimed in stop epoch {}, but its permit is from epoch {epoch}", self.stop_epoch),
+                    ));
                 }
                 if now.since_ms(*at) >= self.settings.permit_ttl_ms {
                     broken.push((Invariant::I9, format!("{id} is claimed at {now}, permitted at {at}")));

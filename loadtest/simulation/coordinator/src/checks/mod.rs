@@ -16,8 +16,8 @@
 
 mod answers;
 mod fleet;
-mod order;
 mod invariants;
+mod order;
 mod replay;
 
 use crate::history::History;

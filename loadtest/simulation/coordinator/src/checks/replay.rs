@@ -37,8 +37,10 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
             let response = apply(&mut state, attributed, *at);
             if applied.reply.as_ref() != Some(&response.answer) {
                 let what = difference(&format!("{:?}", applied.reply), &format!("{:?}", Some(&response.answer)));
-                let detail =
-                    format!("entry {index}, {} of {}: the reply differs from the replay: {what}", attributed.request.request_id, attributed.principal);
+                let detail = format!(
+                    "entry {index}, {} of {}: the reply differs from the replay: {what}",
+                    attributed.request.request_id, attributed.principal
+                );
                 found.push(Finding::new(Kind::Replicas, detail));
             }
             watched(history, revision, &state, &mut found);
@@ -46,7 +48,8 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
             // is not counted again.
             let is_retry = history.index_of(&attributed.principal, &attributed.request.request_id).is_some_and(|place| place < *index);
             if is_retry && !response.changed.is_empty() {
-                let detail = format!("entry {index}, a retry of {} of {}, changed the ledger", attributed.request.request_id, attributed.principal);
+                let detail =
+                    format!("entry {index}, a retry of {} of {}, changed the ledger", attributed.request.request_id, attributed.principal);
                 found.push(Finding::new(Kind::Linearizability, detail));
             }
             if !is_retry {

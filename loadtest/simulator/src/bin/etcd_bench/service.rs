@@ -1,8 +1,8 @@
 //! Takes a lock as etcd's own clients do: creates a key with a lease if the key does not exist.
 
 use crate::messages::{
-    Compare, CompareWith, DeleteRangeRequest, DeleteRangeResponse, IgnoredResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
-    Operation, PutRequest, RequestOp, StatusRequest, StatusResponse, TxnRequest, TxnResponse,
+    Compare, CompareWith, DeleteRangeRequest, DeleteRangeResponse, IgnoredResponse, LeaseGrantRequest, LeaseGrantResponse,
+    LeaseRevokeRequest, Operation, PutRequest, RequestOp, StatusRequest, StatusResponse, TxnRequest, TxnResponse,
 };
 use picket_loadtest::bench::LeaseService;
 use std::sync::Arc;
@@ -111,7 +111,8 @@ impl Members {
     }
 
     async fn grant(&self, ttl_s: i64) -> Result<i64, String> {
-        let granted: LeaseGrantResponse = self.call_preferred("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest { ttl: ttl_s, id: 0 }).await?;
+        let granted: LeaseGrantResponse =
+            self.call_preferred("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest { ttl: ttl_s, id: 0 }).await?;
         Ok(granted.id)
     }
 }
@@ -144,7 +145,11 @@ impl LeaseService for EtcdLock {
 
     async fn release(&self, name: &str, own: Option<i64>) -> Result<(), String> {
         if let Some(id) = own {
-            return self.members.call_preferred("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest { id }).await.map(|_: IgnoredResponse| ());
+            return self
+                .members
+                .call_preferred("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest { id })
+                .await
+                .map(|_: IgnoredResponse| ());
         }
         let gone: DeleteRangeResponse =
             self.members.call_preferred("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest { key: name.as_bytes().to_vec() }).await?;

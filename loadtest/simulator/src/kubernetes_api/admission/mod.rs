@@ -100,6 +100,9 @@ mod tests {
     #[test]
     fn unfenced_object_accepts_first_token() {
         let bare = json!({"metadata": {"name": "shop"}});
-        assert_eq!(evaluate("UPDATE", "/apis/apps/v1/namespaces/shop/deployments/cart", &bare, Some(&bare), Some(&with_token("0"))), Ok(()));
+        assert_eq!(
+            evaluate("UPDATE", "/apis/apps/v1/namespaces/shop/deployments/cart", &bare, Some(&bare), Some(&with_token("0"))),
+            Ok(())
+        );
     }
 }

@@ -87,9 +87,9 @@ impl Policy {
             // `*` is every resource without its subresources, `*/*` is every one with them.
             listed.iter().any(|one| one == "*/*" || *one == is || (one == "*" && review.place.subresource.is_none()))
         };
-        self.rules
-            .iter()
-            .any(|rule| contains(&rule.api_groups, resource.group) && contains(&rule.operations, review.operation) && named(&rule.resources))
+        self.rules.iter().any(|rule| {
+            contains(&rule.api_groups, resource.group) && contains(&rule.operations, review.operation) && named(&rule.resources)
+        })
     }
 
     /// # Errors

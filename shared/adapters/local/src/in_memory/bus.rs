@@ -107,7 +107,8 @@ impl State {
         while self.batches.len() > retained_max
             && self.batches.front().is_some_and(|(sequence, subject, _)| {
                 let mut consumers = self.filters.iter().filter(|(_, filter)| subject_matches(filter, subject)).peekable();
-                consumers.peek().is_some() && consumers.all(|(durable, _)| self.acknowledged.get(durable).is_some_and(|done| done >= sequence))
+                consumers.peek().is_some()
+                    && consumers.all(|(durable, _)| self.acknowledged.get(durable).is_some_and(|done| done >= sequence))
             })
         {
             self.batches.pop_front();

@@ -1,6 +1,6 @@
 //! An outer lock in memory: for tests and virtual time.
 
-use crate::outer_lock::{Stopwatch, ExpiryTracker};
+use crate::outer_lock::{ExpiryTracker, Stopwatch};
 use picket_core::ports::{OuterGrant, OuterLock, PortError, PortResult};
 use picket_core::scope::Scope;
 use std::collections::BTreeMap;

@@ -3,16 +3,16 @@
 mod access;
 #[cfg(any(test, feature = "test-support"))]
 pub mod conformance;
+mod expiry;
 mod key;
 #[cfg(any(test, feature = "test-support"))]
 pub mod server_child;
-mod expiry;
 #[cfg(any(test, feature = "test-support"))]
 pub mod test_pki;
 
 pub use access::{Access, AccessError};
+pub use expiry::{ExpiryTracker, Stopwatch, stopwatch};
 pub use key::scope_key;
-pub use expiry::{Stopwatch, ExpiryTracker, stopwatch};
 
 use std::time::Duration;
 

@@ -103,7 +103,8 @@ async fn ingest<I: TelemetryIngestor>(
     let (batches, rejected, written) = samples.finish();
     intake.publish(&grant, batches).await?;
     intake.rejections.count(Reason::Invalid, rejected.count);
-    let wrong: Vec<_> = REJECTION_MESSAGES.iter().filter_map(|(reason, what)| Some(format!("{} {what}", rejected.reasons.get(reason)?))).collect();
+    let wrong: Vec<_> =
+        REJECTION_MESSAGES.iter().filter_map(|(reason, what)| Some(format!("{} {what}", rejected.reasons.get(reason)?))).collect();
     // The gateway has accepted everything else. Prometheus does not repeat a request after this status.
     Ok((written, (!wrong.is_empty()).then(|| wrong.join("; "))))
 }

@@ -1,12 +1,12 @@
 //! Tests all routes by which Falco events reach the gateway.
 
 use super::{EVENT0, gateway_on_bus, signals};
-use picket_adapters::clock::RunClock;
-use picket_adapters::in_memory::InMemoryBus;
 use crate::{BusIngestor, GatewayConfig, GatewayHandle, TokenGrant, serve};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
+use picket_adapters::clock::RunClock;
+use picket_adapters::in_memory::InMemoryBus;
 use picket_core::signal::{SecurityEvent, Signal};
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};

@@ -1,11 +1,11 @@
 use super::requests::{gauge, metrics, number, one_gauge, one_log, one_span};
 use super::{FailingIngestor, batches, gateway, gateway_on_bus, signals, zstd};
-use picket_adapters::clock::RunClock;
-use picket_adapters::in_memory::InMemoryBus;
 use crate::{BusIngestor, GatewayConfig, GatewayHandle, Reason, TokenGrant, serve};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceResponse;
+use picket_adapters::clock::RunClock;
+use picket_adapters::in_memory::InMemoryBus;
 use picket_core::ports::PortError;
 use picket_core::signal::Signal;
 use picket_files::TokenFile;

@@ -84,7 +84,13 @@ async fn reports_and_counts_invalid_requests() {
     for (headers, body, status, why, reason) in [
         (with("authorization", "Bearer wrong"), good.clone(), 401, "token of your cluster", Reason::Unauthenticated),
         (PROMETHEUS, b"no snappy".to_vec(), 400, "snappy", Reason::Malformed),
-        (PROMETHEUS, snap::raw::Encoder::new().compress_vec(b"\xff\xff").unwrap(), 400, "invalid prometheus.WriteRequest", Reason::Malformed),
+        (
+            PROMETHEUS,
+            snap::raw::Encoder::new().compress_vec(b"\xff\xff").unwrap(),
+            400,
+            "invalid prometheus.WriteRequest",
+            Reason::Malformed,
+        ),
         (PROMETHEUS, too_long, 413, "bytes", Reason::TooLarge),
         (with("content-encoding", "zstd"), good.clone(), 415, "zstd", Reason::UnsupportedEncoding),
         (

@@ -1,8 +1,8 @@
 use super::requests::one_gauge;
-use picket_adapters::clock::RunClock;
-use picket_adapters::in_memory::InMemoryBus;
 use crate::{BusIngestor, GatewayConfig, GatewayHandle, ServerCertificate, TokenGrant, serve};
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceResponse;
+use picket_adapters::clock::RunClock;
+use picket_adapters::in_memory::InMemoryBus;
 use prost::Message as _;
 use rcgen::{CertificateParams, KeyPair};
 use std::collections::BTreeMap;

@@ -1,9 +1,9 @@
 //! Tests the queries and the output of a follower.
 
 use super::{EMPTY, ScriptedTransport, matrix, parameter, reply};
-use picket_adapters::in_memory::InMemoryBus;
 use crate::follower::Follower;
 use crate::server::{Prometheus, Reply, Transport};
+use picket_adapters::in_memory::InMemoryBus;
 use picket_core::ports::{Bus as _, PortError, PortResult, Subscription};
 use picket_core::signal::MetricValue;
 use picket_core::time::Timestamp;

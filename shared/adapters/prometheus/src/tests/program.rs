@@ -1,10 +1,10 @@
 //! Runs all queries against Debian's Prometheus, with series from the exporters' documentation.
 
-use picket_adapters::in_memory::InMemoryBus;
-use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
 use crate::follower::Follower;
 use crate::http::HttpTransport;
 use crate::server::{Prometheus, Transport as _};
+use picket_adapters::in_memory::InMemoryBus;
+use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
 use picket_core::config::Cluster;
 use picket_core::ports::{Bus as _, Subscription};
 use picket_core::signal::{MetricPoint, MetricValue, Signal};

@@ -6,10 +6,10 @@ use super::sign::{Scope, Unsigned, signature};
 use super::sources::Sources;
 use crate::clock::Clock;
 use crate::error::CloudError;
-use picket_http::Response;
-use crate::http::{Http};
+use crate::http::Http;
 use crate::settings::{AwsEndpoints, CloudSettings};
 use picket_core::ports::PortError;
+use picket_http::Response;
 use reqwest::Method;
 use serde_json::Value;
 use std::sync::Arc;
@@ -100,8 +100,8 @@ impl Api {
         let keys = self.credentials.get().await.map_err(Failure::Local)?;
         let unsigned = Unsigned { method: "POST", url, headers, body: &body };
         let scope = Scope { region, service, at_s: timing.signed_s };
-        let signed = signature(&unsigned, &scope, &keys)
-            .map_err(|why| Failure::Local(PortError::refused(format!("signing for {service}"), why)))?;
+        let signed =
+            signature(&unsigned, &scope, &keys).map_err(|why| Failure::Local(PortError::refused(format!("signing for {service}"), why)))?;
         let limit = self.timeout.min(timing.until.saturating_duration_since(Instant::now()));
         if limit.is_zero() {
             return Err(Failure::Local(PortError::Timeout { what: format!("{service}: the deadline passed before the request was sent") }));

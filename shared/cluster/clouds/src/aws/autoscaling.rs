@@ -1,7 +1,7 @@
 //! Reads and changes EC2 Auto Scaling groups (public document: Amazon EC2 Auto Scaling
 //! API reference, 2011-01-01).
 
-use super::api::{Api, RequestTiming, Reply};
+use super::api::{Api, Reply, RequestTiming};
 use super::error::Failure;
 use super::reading::Reading;
 use super::stamp::Stamp;
@@ -114,7 +114,13 @@ fn newest_refresh(body: &str) -> Result<(Option<String>, bool), String> {
     Ok((newest.map(|(_, id)| (*id).to_owned()), in_progress))
 }
 
-pub(super) async fn tag(api: &Api, region: &str, group: &str, tags: &[(&'static str, String)], timing: RequestTiming) -> Result<(), Failure> {
+pub(super) async fn tag(
+    api: &Api,
+    region: &str,
+    group: &str,
+    tags: &[(&'static str, String)],
+    timing: RequestTiming,
+) -> Result<(), Failure> {
     let mut parameters = Vec::new();
     for (i, (key, value)) in tags.iter().enumerate() {
         let mut put = |field: &str, value: &str| parameters.push((format!("Tags.member.{}.{field}", i + 1), value.to_owned()));

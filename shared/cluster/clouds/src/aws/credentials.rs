@@ -2,8 +2,8 @@
 
 use super::sources::Sources;
 use crate::clock::Clock;
-use picket_core::secret::Secret;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 

@@ -1,7 +1,7 @@
 //! Reads and changes services of Elastic Container Service (public document: Amazon ECS
 //! API reference, 2014-11-13).
 
-use super::api::{Api, RequestTiming, Reply};
+use super::api::{Api, Reply, RequestTiming};
 use super::error::Failure;
 use super::reading::Reading;
 use super::stamp::Stamp;
@@ -11,7 +11,13 @@ use crate::snapshot::Snapshot;
 use picket_core::ports::PortError;
 use serde_json::{Value, json};
 
-pub(super) async fn read(api: &Api, region: &str, cluster: &str, service: &str, timing: RequestTiming) -> Result<Reply<Option<Reading>>, Failure> {
+pub(super) async fn read(
+    api: &Api,
+    region: &str,
+    cluster: &str,
+    service: &str,
+    timing: RequestTiming,
+) -> Result<Reply<Option<Reading>>, Failure> {
     let body = json!({"cluster": cluster, "services": [service], "include": ["TAGS"]});
     let reply = api.ecs(region, "DescribeServices", &body, timing).await?;
     let found = reply.body["services"].as_array().and_then(|services| services.first());

@@ -1,10 +1,10 @@
 //! Converts errors of AWS into port errors.
 
 use super::xml;
-use crate::error::{Call, server_side, transport_error, sanitize};
-use picket_http::Response;
-use crate::http::{TransportError};
+use crate::error::{Call, sanitize, server_side, transport_error};
+use crate::http::TransportError;
 use picket_core::ports::PortError;
+use picket_http::Response;
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,8 +28,7 @@ const THROTTLES: [&str; 7] = [
     "LimitExceededException",
 ];
 /// Error codes for a conflict with another operation in progress.
-const CONFLICTS: [&str; 4] =
-    ["ResourceContention", "ScalingActivityInProgress", "InstanceRefreshInProgress", "UpdateInProgressException"];
+const CONFLICTS: [&str; 4] = ["ResourceContention", "ScalingActivityInProgress", "InstanceRefreshInProgress", "UpdateInProgressException"];
 const MISSING: [&str; 4] =
     ["ServiceNotFoundException", "ClusterNotFoundException", "ServiceNotActiveException", "ResourceNotFoundException"];
 const EXPIRED: [&str; 3] = ["ExpiredToken", "ExpiredTokenException", "RequestExpired"];

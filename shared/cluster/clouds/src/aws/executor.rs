@@ -13,13 +13,13 @@ use crate::clock::Clock;
 use crate::error::{Call, CloudError};
 use crate::http::Http;
 use crate::object::{label, object, refused};
-use crate::plan::{self, Change, AppliedChange, fence_above};
+use crate::plan::{self, AppliedChange, Change, fence_above};
 use crate::settings::{CloudSettings, CloudTarget};
 use crate::snapshot::Snapshot;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof};
+use picket_core::ports::{PortError, PortResult, Proof, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -131,7 +131,13 @@ impl AwsTarget {
     }
 
     /// Executes the action. Sets `effect_sent` if the write with the effect may have landed.
-    async fn try_once(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp, effect_sent: &mut bool) -> PortResult<Receipt> {
+    async fn try_once(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+        effect_sent: &mut bool,
+    ) -> PortResult<Receipt> {
         let (entry, token) = (claimed.entry(), claimed.token());
         let reading = self.reading_of(before)?;
         if before.token.is_some_and(|current| current > token) {

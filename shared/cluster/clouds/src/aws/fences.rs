@@ -54,7 +54,10 @@ impl AwsTarget {
     }
 
     pub(super) fn contention_error(&self) -> PortError {
-        PortError::Unavailable { what: format!("fence of {}", label(&self.at)), why: format!("the resource kept changing; gave up after {STEPS_MAX} steps") }
+        PortError::Unavailable {
+            what: format!("fence of {}", label(&self.at)),
+            why: format!("the resource kept changing; gave up after {STEPS_MAX} steps"),
+        }
     }
 
     pub(crate) async fn fence(&self, token: FencingToken) -> PortResult<()> {

@@ -1,6 +1,6 @@
 //! A common interface for the two kinds of AWS resources.
 
-use super::api::{Api, RequestTiming, Reply};
+use super::api::{Api, Reply, RequestTiming};
 use super::error::Failure;
 use super::reading::Reading;
 use super::{autoscaling, ecs};

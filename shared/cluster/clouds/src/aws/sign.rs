@@ -58,7 +58,7 @@ mod tests {
     fn the_documented_example_has_the_documented_signature() {
         let keys = Keys {
             id: "AKIDEXAMPLE".into(),
-            secret: Secret::new("wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY".into()),
+            secret: Secret::new("wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"),
             token: None,
             expires_s: None,
         };

@@ -4,11 +4,11 @@
 use super::credentials::Keys;
 use super::xml;
 use crate::error::{CloudError, sanitize};
-use picket_http::Response;
 use crate::http::{Http, is_local};
-use picket_core::secret::Secret;
-use crate::secret::{read_file};
+use crate::secret::read_file;
 use crate::settings::{AwsCredentialsFrom, AwsEndpoints};
+use picket_core::secret::Secret;
+use picket_http::Response;
 use reqwest::Method;
 use serde::Deserialize;
 use std::path::PathBuf;
@@ -191,7 +191,8 @@ struct CredentialsResponse {
 
 fn of_json(response: &Response) -> Result<Keys, String> {
     // serde's error message could contain parts of the credentials.
-    let read: CredentialsResponse = serde_json::from_slice(&response.body).map_err(|e| format!("the credentials cannot be read (line {})", e.line()))?;
+    let read: CredentialsResponse =
+        serde_json::from_slice(&response.body).map_err(|e| format!("the credentials cannot be read (line {})", e.line()))?;
     let expires_s = read.expiration.as_deref().map(seconds).transpose()?;
     Ok(Keys { id: read.access_key_id, secret: Secret::new(read.secret_access_key), token: read.token.map(Secret::new), expires_s })
 }

@@ -83,7 +83,9 @@ mod tests {
 
     #[test]
     fn tags_are_read_back() {
-        let tags = [action_tags(&"act-1".into(), FencingToken(7)), fence_tags(FencingToken(9)), fence_seen_tags(FencingToken(9), 1_700_000_000)].concat();
+        let tags =
+            [action_tags(&"act-1".into(), FencingToken(7)), fence_tags(FencingToken(9)), fence_seen_tags(FencingToken(9), 1_700_000_000)]
+                .concat();
         let stamp = Stamp::of(tags.iter().map(|(key, value)| (*key, value.as_str())).chain([("owner", "shop"), (MANAGED, "false")]));
         assert_eq!(stamp.action_id.as_deref(), Some("act-1"));
         assert_eq!((stamp.token, stamp.fence), (Some(FencingToken(7)), Some(FencingToken(9))));

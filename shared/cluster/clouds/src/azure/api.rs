@@ -3,10 +3,10 @@
 use super::credentials::Credentials;
 use crate::clock::Clock;
 use crate::error::{Call, transport_error};
-use picket_http::Response;
-use crate::http::{Http};
+use crate::http::Http;
 use crate::settings::CloudSettings;
 use picket_core::ports::{PortError, PortResult};
+use picket_http::Response;
 use reqwest::Method;
 use serde_json::Value;
 use std::sync::Arc;

@@ -2,10 +2,10 @@
 
 use crate::clock::Clock;
 use crate::http::Http;
-use picket_core::secret::Secret;
-use crate::secret::{read_file};
+use crate::secret::read_file;
 use crate::settings::{AzureCredentialsFrom, AzureSettings};
 use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
@@ -103,15 +103,22 @@ impl Credentials {
             return Err(format!("{endpoint} answered HTTP {}", response.status));
         }
         // serde's error message could contain parts of the token.
-        let read: CredentialsResponse = serde_json::from_slice(&response.body).map_err(|e| format!("{endpoint}: no token (line {})", e.line()))?;
-        let lifetime_s =
-            read.expires_in.as_i64().or_else(|| read.expires_in.as_str()?.parse().ok()).ok_or_else(|| format!("{endpoint}: no lifetime"))?;
+        let read: CredentialsResponse =
+            serde_json::from_slice(&response.body).map_err(|e| format!("{endpoint}: no token (line {})", e.line()))?;
+        let lifetime_s = read
+            .expires_in
+            .as_i64()
+            .or_else(|| read.expires_in.as_str()?.parse().ok())
+            .ok_or_else(|| format!("{endpoint}: no lifetime"))?;
         Ok(CachedToken { token: Secret::new(read.access_token), expires_s: now.saturating_add(lifetime_s) })
     }
 
     fn login(&self, tenant: &str, client: &str, proof: &[(&str, &str)]) -> Result<reqwest::RequestBuilder, String> {
         let mut url = reqwest::Url::parse(&self.settings.endpoints.login).map_err(|e| e.to_string())?;
-        url.path_segments_mut().map_err(|()| "the login endpoint is not a valid base URL")?.pop_if_empty().extend([tenant, "oauth2", "v2.0", "token"]);
+        url.path_segments_mut()
+            .map_err(|()| "the login endpoint is not a valid base URL")?
+            .pop_if_empty()
+            .extend([tenant, "oauth2", "v2.0", "token"]);
         let scope = format!("{}/.default", self.settings.endpoints.management);
         let mut form = reqwest::Url::parse("http://form/").map_err(|e| e.to_string())?;
         form.query_pairs_mut()

@@ -1,8 +1,8 @@
 //! Converts errors of the Azure Resource Manager into port errors.
 
-use crate::error::{Call, server_side, sanitize};
-use picket_http::Response;
+use crate::error::{Call, sanitize, server_side};
 use picket_core::ports::PortError;
+use picket_http::Response;
 use serde_json::Value;
 
 /// How long to wait if the response does not say, in seconds.

@@ -8,19 +8,19 @@ use super::resource::{Reading, Resource};
 use super::stamp;
 use crate::clock::Clock;
 use crate::error::Call;
-use picket_http::Response;
-use crate::http::{Http};
+use crate::http::Http;
 use crate::object::{label, object, refused};
-use crate::plan::{self, Change, AppliedChange, fence_above};
+use crate::plan::{self, AppliedChange, Change, fence_above};
 use crate::settings::{CloudSettings, CloudTarget};
 use crate::snapshot::Snapshot;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof};
+use picket_core::ports::{PortError, PortResult, Proof, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
+use picket_http::Response;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -222,6 +222,9 @@ impl AzureTarget {
     }
 
     fn contention_error(&self) -> PortError {
-        PortError::Unavailable { what: format!("fence of {}", label(&self.at)), why: format!("the resource kept changing; gave up after {ATTEMPTS_MAX} attempts") }
+        PortError::Unavailable {
+            what: format!("fence of {}", label(&self.at)),
+            why: format!("the resource kept changing; gave up after {ATTEMPTS_MAX} attempts"),
+        }
     }
 }

@@ -4,8 +4,8 @@
 use super::api::Api;
 use super::error::port_error;
 use crate::error::{Call, sanitize};
-use picket_http::Response;
 use picket_core::ports::{PortError, PortResult};
+use picket_http::Response;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ pub(super) enum Progress {
     /// With Azure's error message.
     Failed(String),
     /// Accepted, but not finished by the deadline.
-    InProgress,
+    Running,
 }
 
 /// Polls an accepted operation until it has finished or the deadline is near.
@@ -32,20 +32,20 @@ pub(super) async fn poll_operation(api: &Api, what: &str, accepted: &Response, u
         // There must be time for another pause and response.
         let pause = Duration::from_secs(pause_s).max(PAUSE_MIN);
         if Instant::now() + pause >= until {
-            return Progress::InProgress;
+            return Progress::Running;
         }
         tokio::time::sleep(pause).await;
         let polled = match api.poll_operation(what, &url, until).await {
             Ok(response) => response,
             Err(PortError::Refused { why, .. }) => {
                 tracing::warn!(what, why, "cannot poll the operation");
-                return Progress::InProgress;
+                return Progress::Running;
             }
             Err(_) => continue,
         };
         pause_s = polled.retry_after().map_or(PAUSE_S, |delay| delay.as_secs());
         match state(&polled, has_status) {
-            Ok(Progress::InProgress) | Err(_) => {}
+            Ok(Progress::Running) | Err(_) => {}
             Ok(over) => return over,
         }
     }
@@ -65,7 +65,7 @@ fn address(accepted: &Response) -> Option<(String, bool)> {
 fn state(polled: &Response, has_status: bool) -> PortResult<Progress> {
     if !has_status {
         return match polled.status {
-            202 => Ok(Progress::InProgress),
+            202 => Ok(Progress::Running),
             200 | 201 | 204 => Ok(Progress::Succeeded),
             _ => Err(port_error("operation", Call::Read, polled)),
         };
@@ -80,7 +80,7 @@ fn state(polled: &Response, has_status: bool) -> PortResult<Progress> {
             let text = |name: &str| body["error"][name].as_str().unwrap_or_default();
             Progress::Failed(sanitize(&format!("{ended}: {}: {}", text("code"), text("message"))))
         }
-        _ => Progress::InProgress,
+        _ => Progress::Running,
     })
 }
 
@@ -100,9 +100,9 @@ mod tests {
         assert_eq!(address(&response(201, &[operation, ("location", "https://h/l")], "")), Some(("https://h/o".into(), true)));
         assert_eq!(address(&response(202, &[("location", "https://h/l")], "")), Some(("https://h/l".into(), false)));
         assert_eq!(address(&response(200, &[], "")), None);
-        assert_eq!(state(&response(202, &[], ""), false), Ok(Progress::InProgress));
+        assert_eq!(state(&response(202, &[], ""), false), Ok(Progress::Running));
         assert_eq!(state(&response(200, &[], ""), false), Ok(Progress::Succeeded));
-        assert_eq!(state(&response(200, &[], r#"{"status":"InProgress"}"#), true), Ok(Progress::InProgress));
+        assert_eq!(state(&response(200, &[], r#"{"status":"InProgress"}"#), true), Ok(Progress::Running));
         assert_eq!(state(&response(200, &[], r#"{"status":"Succeeded"}"#), true), Ok(Progress::Succeeded));
         let failed = state(&response(200, &[], r#"{"status":"Failed","error":{"code":"QuotaExceeded","message":"m"}}"#), true);
         assert!(matches!(failed, Ok(Progress::Failed(why)) if why.contains("QuotaExceeded")));

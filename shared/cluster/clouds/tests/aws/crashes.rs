@@ -1,10 +1,10 @@
 //! Tests an actuator that crashes between any two calls, or whose calls are lost or delayed. There
 //! is at most one effect, and every proof is correct.
 
+use crate::fixture::{Cloud, Fixture, KINDS, Kind};
 use crate::gate::Fault;
-use crate::fixture::{Cloud, KINDS, Kind, Fixture};
 use picket_clouds::CloudExecutor;
-use picket_core::ports::{TargetSnapshot, PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{PortError, Proof, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{NOW, Sink as _, claimed};
 
@@ -82,7 +82,11 @@ async fn proof_is_correct_after_crash_at_any_call() {
     // The results that docs/clouds.md describes, for each kind.
     for kind in KINDS {
         assert!(outcomes.contains_key(&format!("{kind:?} Effect")) && outcomes.contains_key(&format!("{kind:?} Absence")), "{outcomes:?}");
-        assert_eq!(outcomes.contains_key(&format!("{kind:?} Neither")), kind != Kind::AsgRestart, "only the refresh list is conclusive: {outcomes:?}");
+        assert_eq!(
+            outcomes.contains_key(&format!("{kind:?} Neither")),
+            kind != Kind::AsgRestart,
+            "only the refresh list is conclusive: {outcomes:?}"
+        );
     }
 }
 

@@ -1,8 +1,8 @@
 //! A service or group behind the proxy, with an action to execute.
 
-use crate::proxy::Proxy;
 use crate::gate::TestClock;
 use crate::moto::Moto;
+use crate::proxy::Proxy;
 use picket_clouds::{AwsCredentialsFrom, AwsEndpoints, AwsSettings, Clock as _, CloudExecutor, CloudSettings, CloudTarget, SystemClock};
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;

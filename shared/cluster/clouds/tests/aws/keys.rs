@@ -1,7 +1,7 @@
 //! Tests the sources of credentials and their renewal before they expire.
 
+use crate::fixture::{Cloud, Fixture, Kind};
 use crate::gate::TestClock;
-use crate::fixture::{Cloud, Kind, Fixture};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::{get, put};

@@ -4,14 +4,14 @@
 #![cfg(feature = "aws")]
 
 mod crashes;
-mod proxy;
+mod fixture;
 #[path = "../gate/mod.rs"]
 mod gate;
 mod keys;
 mod moto;
-mod refusals;
+mod proxy;
 mod races;
-mod fixture;
+mod refusals;
 
 use fixture::{Cloud, KINDS};
 

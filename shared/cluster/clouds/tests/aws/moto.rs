@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 const START: Duration = Duration::from_secs(60);
 /// A placeholder signature. moto reads the region and the service from it, but does not verify it.
-const DUMMY_AUTHORIZATION: &str = "AWS4-HMAC-SHA256 Credential=AKID/20260101/eu-west-1/SERVICE/aws4_request, SignedHeaders=host, Signature=x";
+const DUMMY_AUTHORIZATION: &str =
+    "AWS4-HMAC-SHA256 Credential=AKID/20260101/eu-west-1/SERVICE/aws4_request, SignedHeaders=host, Signature=x";
 
 /// A running server. Dropping the value stops it.
 pub struct Moto {

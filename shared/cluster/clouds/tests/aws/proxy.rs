@@ -2,7 +2,7 @@
 //! requests that are unsigned or too old, returns its time, and stores instance refreshes. It
 //! also injects faults into calls.
 
-use crate::gate::{Gate, TestClock, Handling};
+use crate::gate::{Gate, Handling, TestClock};
 use crate::moto::Moto;
 use axum::body::Bytes;
 use axum::extract::State;

@@ -1,7 +1,7 @@
 //! Tests two competing actuators, and changes by other people.
 
-use crate::gate::Fault;
 use crate::fixture::{Cloud, KINDS, Kind};
+use crate::gate::Fault;
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;

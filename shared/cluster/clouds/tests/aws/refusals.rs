@@ -1,7 +1,7 @@
 //! Tests requests that are refused before they are sent, and requests that AWS refuses.
 
-use crate::gate::Fault;
 use crate::fixture::{Cloud, Kind};
+use crate::gate::Fault;
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_executor_conformance::{NOW, Sink as _, claimed};
@@ -75,7 +75,10 @@ async fn clock_skew_prevents_writes() {
         *cloud.proxy.skew_s.lock().unwrap() = 0;
         assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("clock")), "{answer:?}");
         assert!(fence.is_err());
-        assert_eq!((fixture.changes().await, fixture.tag("picket.dev/action-id").await, fixture.tag("picket.dev/fence").await), (0, None, None));
+        assert_eq!(
+            (fixture.changes().await, fixture.tag("picket.dev/action-id").await, fixture.tag("picket.dev/fence").await),
+            (0, None, None)
+        );
     }
 }
 

@@ -33,7 +33,8 @@ impl Fixture {
     pub async fn new(kind: Kind) -> Self {
         let secrets = tempfile::tempdir().unwrap();
         std::fs::write(secrets.path().join("token"), "hush\n").unwrap();
-        let fixture = Self { arm: Arm::start().await, kind, clock: TestClock::at(1_800_000_000), secrets, external_changes: AtomicU64::new(0) };
+        let fixture =
+            Self { arm: Arm::start().await, kind, clock: TestClock::at(1_800_000_000), secrets, external_changes: AtomicU64::new(0) };
         let body = match kind {
             Kind::AksPool => {
                 json!({"id": fixture.path(), "name": "apps", "properties": {"count": 3, "vmSize": "Standard_D4s_v5", "mode": "User",

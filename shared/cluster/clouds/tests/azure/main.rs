@@ -3,19 +3,19 @@
 #![cfg(feature = "azure")]
 
 mod arm;
+mod fixture;
 #[path = "../gate/mod.rs"]
 mod gate;
-mod fixture;
 
+use fixture::{Fixture, KINDS, Kind};
 use gate::Fault;
 use picket_clouds::{AzureCredentialsFrom, CloudExecutor};
 use picket_core::action::Remediation;
-use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor as _};
+use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor as _, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{NOW, Sink as _, claimed};
 use serde_json::json;
-use fixture::{KINDS, Kind, Fixture};
 
 const CALLS_MAX: usize = 6;
 
@@ -40,7 +40,8 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
                 fixture.arm.gate.arm(at, fault);
                 let (executor, work) = (fixture.executor(), fixture.act());
-                let ended = fixture.arm.gate.run_until_fault(async { executor.execute(&claimed("act-1", &work, 7), &before, NOW).await }).await;
+                let ended =
+                    fixture.arm.gate.run_until_fault(async { executor.execute(&claimed("act-1", &work, 7), &before, NOW).await }).await;
                 fixture.arm.gate.disarm();
                 if let Some(done) = ended {
                     done.unwrap();
@@ -194,7 +195,11 @@ async fn proven_receipt_omits_foreign_version() {
         let owner = if kind == Kind::AksPool { "/properties/tags/owner" } else { "/tags/owner" };
         fixture.arm.change(&fixture.path(), |resource| *resource.pointer_mut(owner).unwrap() = json!("platform"));
         let later = proven().await;
-        assert_eq!((&later.after, later.resource_version_after.as_str()), (&receipt.after, ""), "{kind:?}: another writer created the current version");
+        assert_eq!(
+            (&later.after, later.resource_version_after.as_str()),
+            (&receipt.after, ""),
+            "{kind:?}: another writer created the current version"
+        );
         fixture.resize(6);
         assert_eq!(proven().await.after, receipt.after, "{kind:?}: another writer set the current size");
     }

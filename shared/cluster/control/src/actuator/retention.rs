@@ -54,7 +54,8 @@ impl RetainedEntries {
         };
         let mut done: Vec<EntryId> = self.entries.iter().filter(|(_, retained)| is_done(retained)).map(|(id, _)| id.clone()).collect();
         let too_many = (self.entries.len() - done.len()).saturating_sub(entries_max);
-        let mut left: Vec<_> = self.entries.iter().filter(|(_, retained)| !is_done(retained)).map(|(id, retained)| (retained.at, id.clone())).collect();
+        let mut left: Vec<_> =
+            self.entries.iter().filter(|(_, retained)| !is_done(retained)).map(|(id, retained)| (retained.at, id.clone())).collect();
         left.sort();
         done.extend(left.into_iter().take(too_many).map(|(_, id)| id));
         for id in &done {

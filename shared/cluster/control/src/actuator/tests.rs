@@ -16,7 +16,7 @@ use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{ObjectRef, Receipt, Report};
 use picket_core::permit::{Permit, PermitBody};
-use picket_core::ports::{AuditLog as _, TargetSnapshot, Coordinator, OuterLock as _, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{AuditLog as _, Coordinator, OuterLock as _, PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::{Proposal, Work};
 use picket_core::restore::{JournaledAct, RestoreView};
 use picket_core::scope::{FencingToken, Scope};

@@ -10,11 +10,11 @@ mod tests;
 
 pub use sample::{Health, Sample};
 
-use sample::{ERRORS_WORSE, SampleVerdict};
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::outcome::Outcome;
 use picket_core::time::Timestamp;
+use sample::{ERRORS_WORSE, SampleVerdict};
 use sequential::PageTest;
 
 /// A watched action.
@@ -84,7 +84,8 @@ impl Watch {
         if now.since_ms(self.applied_at) < window_ms {
             return None;
         }
-        let lacks_pods = samples.len() >= SAMPLES_MIN && samples[samples.len() - SAMPLES_AT_END..].iter().all(|sample| self.lost_pods(sample));
+        let lacks_pods =
+            samples.len() >= SAMPLES_MIN && samples[samples.len() - SAMPLES_AT_END..].iter().all(|sample| self.lost_pods(sample));
         if lacks_pods && !self.undo {
             // The pods of a rollout have until the end of the window to become ready.
             return Some(Outcome::Regressed { why: "new pods are not ready, and the old ones were".to_owned() });

@@ -1,11 +1,11 @@
 //! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Only later ones cause pages.
 
 use super::json;
-use picket_core::topics;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use std::collections::BTreeMap;
 
 /// The bus keeps a value for a week, so the observer publishes the time again every day.

@@ -1,11 +1,11 @@
 //! Publishes the names of a cluster's workloads. Each workload has a topic, which is written when its names change.
 
 use super::json;
-use picket_core::topics;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_core::workload_names::WorkloadNames;
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Publishes one page for each problem that the cluster's API shows, and ends the page when the workload has recovered.
 
-use picket_core::pages::ProblemPage;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;

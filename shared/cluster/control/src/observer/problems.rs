@@ -3,7 +3,6 @@
 use super::first_scan::FirstScan;
 use super::json;
 use super::paging::Paging;
-use picket_core::pages::ProblemPage;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cluster_problem::{ClusterProblem, Impact};
@@ -13,6 +12,7 @@ use picket_core::facts::ServiceFacts;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
+use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::severity::severity;
 use picket_core::time::Timestamp;
@@ -243,9 +243,9 @@ fn incident(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::pages::has_open_page;
     use picket_adapters::in_memory::InMemoryBus;
     use picket_core::cause::Cause;
+    use picket_core::pages::has_open_page;
 
     const NOW: Timestamp = Timestamp(10_000_000);
 

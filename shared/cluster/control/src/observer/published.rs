@@ -1,11 +1,11 @@
 //! Publishes a cluster's services on the bus. Only changes are published, so the cost of an idle cluster does not depend on its size.
 
 use super::json;
-use picket_core::topics::{self, PublishedService};
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult, Readings};
 use picket_core::time::Timestamp;
+use picket_core::topics::{self, PublishedService};
 use std::collections::BTreeMap;
 
 /// Unchanged values are republished, because the bus deletes them after a week.

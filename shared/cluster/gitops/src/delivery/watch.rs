@@ -22,7 +22,8 @@ struct WatchedBranch {
 impl DeliveryWatch {
     /// Creates a watch from the names of branches and their controllers.
     pub(crate) fn new(deliveries: impl Iterator<Item = (String, Controller)>) -> Self {
-        let watched = |(branch, controller)| WatchedBranch { branch, controller, heals: SelfHealWatch::default(), reported: BTreeSet::new() };
+        let watched =
+            |(branch, controller)| WatchedBranch { branch, controller, heals: SelfHealWatch::default(), reported: BTreeSet::new() };
         Self { watched: deliveries.map(watched).collect() }
     }
 
@@ -44,8 +45,7 @@ impl DeliveryWatch {
 fn delivery_problems(delivery: &Delivery, heals: &mut SelfHealWatch, now: Timestamp) -> BTreeSet<String> {
     let failed = delivery.has_failed.then(|| format!("stalled and needs intervention: {}", delivery.why));
     let reverted = heals.observe(delivery, now).into_iter();
-    let describe = |object| {
-        format!("{object} keeps being changed in the cluster and reverted: route its namespace through git (docs/gitops.md)")
-    };
+    let describe =
+        |object| format!("{object} keeps being changed in the cluster and reverted: route its namespace through git (docs/gitops.md)");
     reverted.map(describe).chain(failed).collect()
 }

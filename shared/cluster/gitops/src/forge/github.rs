@@ -1,7 +1,7 @@
 //! A client for GitHub's REST API, version 2022-11-28 (docs.github.com/rest: pulls,
 //! checks/runs, commits/statuses).
 
-use super::{Checks, Request, RequestState, NewRequest};
+use super::{Checks, NewRequest, Request, RequestState};
 use crate::http::{Api, text};
 use picket_core::ports::PortResult;
 use reqwest::Method;

@@ -1,6 +1,6 @@
 //! A client for GitLab's REST API v4 (docs.gitlab.com/api: merge_requests, pipelines).
 
-use super::{Checks, Request, RequestState, NewRequest};
+use super::{Checks, NewRequest, Request, RequestState};
 use crate::http::{Api, text};
 use picket_core::ports::PortResult;
 use reqwest::Method;

@@ -83,9 +83,7 @@ impl Forge {
     pub(crate) async fn request(&self, new_request: &NewRequest<'_>) -> PortResult<Request> {
         match self.request_state(new_request.branch, new_request.base, new_request.commit).await? {
             RequestState::Open(request) => Ok(request),
-            RequestState::Rejected(request) => {
-                Err(self.api.refused(&format!("the request {} was closed without merging", request.url)))
-            }
+            RequestState::Rejected(request) => Err(self.api.refused(&format!("the request {} was closed without merging", request.url))),
             RequestState::None if self.kind == ForgeKind::GitLab => gitlab::open_request(&self.api, &self.project, new_request).await,
             RequestState::None => github::open_request(&self.api, &self.project, new_request).await,
         }

@@ -5,8 +5,9 @@ use picket_core::ports::PortError;
 /// Why a run of git failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// Git could not be started, or its pipes broke.
     NotStarted(String),
+    /// Git was running, so a push may have landed.
+    BrokenPipe(String),
     Timeout,
     /// The output exceeded the size limit.
     OutputTooLarge,
@@ -37,7 +38,7 @@ const NO_BRANCH: &str = "couldn't find remote ref";
 pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
     let what = what.to_owned();
     match failure {
-        Failure::NotStarted(why) => PortError::Unavailable { what: "the git program".to_owned(), why },
+        Failure::NotStarted(why) | Failure::BrokenPipe(why) => PortError::Unavailable { what: "the git program".to_owned(), why },
         Failure::Timeout => PortError::Unavailable { what, why: "git timed out".to_owned() },
         Failure::OutputTooLarge => PortError::refused(what, "git's output exceeds the size limit"),
         Failure::Exited { stderr, .. } if is_no_branch(&stderr) => PortError::NotFound { what },

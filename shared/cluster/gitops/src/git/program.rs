@@ -118,7 +118,7 @@ impl Git {
 }
 
 async fn finish(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
-    let broken = |e: std::io::Error| Failure::NotStarted(e.to_string());
+    let broken = |e: std::io::Error| Failure::BrokenPipe(e.to_string());
     let (mut stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let write = async {
         if let Some(mut stdin) = stdin.take() {

@@ -5,7 +5,7 @@ mod kustomization;
 pub(crate) use kustomization::{is_kustomization, listing, namespace_of, obstacle};
 
 use crate::git::File;
-use crate::yaml::{self, Node, EditResult};
+use crate::yaml::{self, EditResult, Node};
 use serde_json::Value;
 
 /// An object in a manifest file.

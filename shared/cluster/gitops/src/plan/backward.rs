@@ -1,6 +1,6 @@
 //! Plans the undo of an action [M5].
 
-use super::{Manifest, Reading, STAMP, EditedFile, edited, quarantine, spliced, target, object_key};
+use super::{EditedFile, Manifest, Reading, STAMP, edited, object_key, quarantine, spliced, target};
 use crate::pointer::{Fields, values_at};
 use crate::yaml::EditResult;
 use picket_core::action::{Action, Remediation, Reversibility};

@@ -125,7 +125,9 @@ type EditedFile = (Vec<String>, String);
 
 fn forward(action: &Action, reading: &Reading, found: Option<&Manifest>, at: Timestamp) -> EditResult<EditedFile> {
     match &action.remediation {
-        Remediation::RenewCertificate { .. } => Err("a certificate can be renewed only through the cluster's API, not through git".to_owned()),
+        Remediation::RenewCertificate { .. } => {
+            Err("a certificate can be renewed only through the cluster's API, not through git".to_owned())
+        }
         Remediation::Quarantine => {
             if found.is_some_and(|policy| !quarantine::is_ours(&policy.object)) {
                 return Err("a policy of this name exists and is not picket's".to_owned());

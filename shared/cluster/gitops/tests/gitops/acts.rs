@@ -176,7 +176,12 @@ async fn rejects_unsupported_changes_with_reason() {
             String::new(),
             work(Remediation::ExpandVolume { claim: "data-cart".into(), size_bytes: 5 << 30 }),
         ),
-        ("only through the cluster's API", folder("x.yaml"), String::new(), work(Remediation::RenewCertificate { secret: "cart-tls".into() })),
+        (
+            "only through the cluster's API",
+            folder("x.yaml"),
+            String::new(),
+            work(Remediation::RenewCertificate { secret: "cart-tls".into() }),
+        ),
         (
             "not picket's",
             folder("picket-quarantine-cart.yaml"),

@@ -171,7 +171,11 @@ async fn opens_request_once_and_merges_after_checks() {
         let before = forge.executor().prepare(&scale(5)).await.unwrap();
         assert_eq!(before.resource_version, head);
         let receipt = forge.executor().execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-        assert_eq!(forge.repository.git_bare(&["log", "-1", "--format=%P", "main"]), format!("{head} {requested}"), "a merge of the request");
+        assert_eq!(
+            forge.repository.git_bare(&["log", "-1", "--format=%P", "main"]),
+            format!("{head} {requested}"),
+            "a merge of the request"
+        );
         assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 5));
         assert_eq!(forge.repository.show("README.md").unwrap(), "two carts\n");
         let proof = forge.executor().prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();

@@ -5,7 +5,7 @@ use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{TargetSnapshot, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;

@@ -124,8 +124,9 @@ pub(super) async fn refuses_externally_managed_fields<W: TestCluster, F: Future<
     kedas["metadata"]["ownerReferences"] =
         json!([{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "cart-queue", "uid": "1", "controller": true}]);
     world.put_external(kedas);
-    let why =
-        refusal_reason(&world, &Remediation::SetReplicaBounds { autoscaler: "cart-scaler".into(), min: 2, max: 12, from_max: 9 }).await.unwrap();
+    let why = refusal_reason(&world, &Remediation::SetReplicaBounds { autoscaler: "cart-scaler".into(), min: 2, max: 12, from_max: 9 })
+        .await
+        .unwrap();
     assert_eq!(why, "its bounds are set by the ScaledObject cart-queue");
 
     let world = seeded(make().await);
