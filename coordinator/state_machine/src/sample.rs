@@ -6,7 +6,6 @@ use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::phase::JudgementDue;
 use picket_core::proposal::Proposal;
-use picket_core::time::Timestamp;
 
 /// Number of days in which a person can judge a diagnosis.
 const JUDGEMENT_DAYS: i64 = 7;
